@@ -88,6 +88,17 @@ func TestAFencedCopyIsContinuedOnAnOperatorsWordIfTheOwnerIsSilent(t *testing.T)
 	})
 }
 
+func TestAFencedCopyIsContinuedAfterTheOwnerWasRemoved(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.leaveCopy()
+		c.burns(beta)
+		must(c.off("beta"))(t)
+		wantKind(t, "a restore beside the copy", c.restore("alpha", images), errs.Conflict)
+		must(c.any().Continue(t.Context(), "redis", api.ContinueOptions{Host: "alpha", Force: true}))(t)
+		c.has("alpha", 3, "alpha")
+	})
+}
+
 func TestAContinuationThatFailedLeavesTheWorkloadWhoseItWas(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.leaveCopy()

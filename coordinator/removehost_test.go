@@ -4,8 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -72,6 +74,24 @@ func TestAHostThatIsOffIsRemovedAndItsWorkloadsCanBeBroughtBack(t *testing.T) {
 	}
 }
 
+func TestNobodyIsAdvisedToStartAServiceOnARemovedHost(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha := c.addHost("alpha")
+		c.run("redis", "alpha")
+		c.burns(alpha)
+		end := &workload.End{Cause: workload.HostDown, Restarting: true}
+		must(0, c.leader().node.Record(t.Context(), record.WorkloadExited{Name: "redis", Epoch: 1, Lost: true, End: end}))(t)
+		must(c.off("alpha"))(t)
+		_, err := c.leader().lead.Load().lifecycle.StartAgain(t.Context(), "redis")
+		wantKind(t, "a start", err, errs.Conflict)
+		for _, next := range []string{c.why(reason.WorkloadLost).Command, errs.NextOf(err)} {
+			if next == "" || strings.Contains(next, "drover start") {
+				t.Errorf("the advice is %q", next)
+			}
+		}
+	})
+}
+
 func TestWhatWasLostIsForgottenThoughItsHostIsNoMember(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha := c.addHost("alpha")
@@ -83,6 +103,29 @@ func TestWhatWasLostIsForgottenThoughItsHostIsNoMember(t *testing.T) {
 		}
 		if all := must(c.any().Workloads(t.Context()))(t); len(all) > 0 {
 			t.Errorf("it is still there: %+v", all)
+		}
+	})
+}
+
+func TestWhatHadCrashedOnARemovedHostIsNotAdvisedToStartThere(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("beta")
+		alpha := c.addHost("alpha")
+		c.run("redis", "alpha")
+		c.burns(alpha)
+		end := workload.End{Cause: workload.Crashed, At: time.Now().UTC()} // the fake workers report no cause
+		if err := c.leader().node.Record(t.Context(), record.WorkloadExited{Name: "redis", Epoch: 1, At: end.At, End: &end}); err != nil {
+			t.Fatal(err)
+		}
+		must(c.off("alpha"))(t)
+		_, err := c.any().Stop(t.Context(), "redis", 0, 0)
+		for _, next := range []string{c.why(reason.WorkloadCrashed).Command, errs.NextOf(err)} {
+			if strings.Contains(next, "drover start") || !strings.Contains(next, "drover rm redis") {
+				t.Errorf("it advises %q", next)
+			}
+		}
+		if err := c.remove(api.RemoveOptions{}); err != nil {
+			t.Error(err)
 		}
 	})
 }

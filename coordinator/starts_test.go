@@ -40,6 +40,22 @@ func (c *cluster) stands(state workload.State, owner, runsOn string) {
 	}
 }
 
+func TestADrainedHostWithAStoppedWorkloadSaysHowToRemoveIt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.endedOnBeta()
+		c.drained("beta")
+		_, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{})
+		wantKind(t, "its removal", err, errs.Conflict)
+		if next := errs.NextOf(err); !strings.Contains(next, "drover start redis") || !strings.Contains(next, "drover rm redis") {
+			t.Errorf("after a drain it advises %q", next)
+		}
+		if err := c.remove(api.RemoveOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		must(c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{}))(t)
+	})
+}
+
 func TestARefusedRestoreLeavesTheWorkloadWhoseItWas(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.endedOnBeta()

@@ -67,6 +67,21 @@ func TestAMaintenanceWaitsForTheWorkloadsThatStay(t *testing.T) {
 	})
 }
 
+func TestACancelledMaintenanceDoesNotAdviseToResumeIt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withStaying("alpha")
+		spec := reboots("alpha")
+		spec.Timeout = 20 * time.Second
+		must(c.any().Maintain(t.Context(), spec, false))(t)
+		c.maintenanceWaits("m", reason.WaitsForRestart)
+		c.maintained(func(m api.Maintenance) bool { return !m.Ended.IsZero() })
+		must(c.any().SteerMaintenance(t.Context(), "m", api.SteerCancel))(t)
+		if next := c.awaitCause("m", reason.StartFailed).Command; strings.Contains(next, "maintenance resume") {
+			t.Errorf("it advises %q", next)
+		}
+	})
+}
+
 func TestTwoMaintenancesKeepToAGroupsLimit(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.withStaying("alpha", "beta")

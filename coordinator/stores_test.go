@@ -237,6 +237,24 @@ func TestASetStaysTogetherInADrainAndARecovery(t *testing.T) {
 	})
 }
 
+func TestAProtectionSaysHowToLeaveOutAServiceThatHasEnded(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("redis", "alpha")
+		c.run("job", "alpha")
+		p := api.Protection{Every: time.Minute, Copies: 1, With: []string{"job"}}
+		c.protect(p)
+		must(c.any().Stop(t.Context(), "job", 0, 0))(t)
+		p.Every = time.Hour
+		_, err := c.any().Protect(t.Context(), "redis", p)
+		if wantKind(t, "with the one that has ended", err, errs.Conflict); !strings.Contains(errs.NextOf(err), `--with=""`) {
+			t.Errorf("it says %v → %s", err, errs.NextOf(err))
+		}
+		p.With = nil
+		must(c.any().Protect(t.Context(), "redis", p))(t)
+	})
+}
+
 func TestAWorkloadLosesNothingByJoiningASet(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.protected()
@@ -256,6 +274,23 @@ func TestAWorkloadLosesNothingByJoiningASet(t *testing.T) {
 	})
 }
 
+func TestTheAdviceForBlockedOutputLeavesTheRestOfTheSetAlone(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta := c.addHost("beta")
+		spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Address: "10.0.0.50/24"}
+		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		c.run("db", "alpha")
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"redis", "db"}, Set: map[string]string{api.SetLabel: "site"}}))(t)
+		c.protect(api.Protection{Every: time.Second, Copies: 1, HoldOutput: true})
+		c.burns(beta)
+		c.waitLong("its output is blocked", func() bool { return c.why(reason.OutputBlocked).Code != "" })
+		if next := c.why(reason.OutputBlocked).Command; !strings.Contains(next, "--alone") {
+			t.Errorf("the advice is %q", next)
+		}
+	})
+}
+
 func TestHeldOutputCanBeSwitchedOffWhileItsPointHostIsDown(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		alpha, beta := c.addHost("alpha"), c.addHost("beta")
@@ -271,6 +306,27 @@ func TestHeldOutputCanBeSwitchedOffWhileItsPointHostIsDown(t *testing.T) {
 		must(c.any().Protect(t.Context(), "redis", p))(t)
 		c.waitLong("its output passes", func() (passes bool) {
 			c.change(func() { passes = alpha.points.taking["redis"].order.Hold == 0 })
+			return passes
+		})
+	})
+}
+
+func TestHeldOutputCanBeSwitchedOffAfterItsPointHostWasRemoved(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta := c.addHost("alpha"), c.addHost("beta")
+		spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Address: "10.0.0.50/24"}
+		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		p := api.Protection{Every: time.Second, Copies: 1, To: []string{"beta"}, HoldOutput: true}
+		c.protect(p)
+		c.burns(beta)
+		must(c.off("beta"))(t)
+		p.HoldOutput = false
+		must(c.any().Protect(t.Context(), "redis", p))(t)
+		c.waitLong("its output passes", func() (passes bool) {
+			c.change(func() {
+				taking := alpha.points.taking["redis"]
+				passes = taking == nil || taking.order.Hold == 0
+			})
 			return passes
 		})
 	})

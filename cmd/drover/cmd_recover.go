@@ -104,7 +104,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		r, err := c.Recover(ctx, args[0], one)
 		stop()
 		if err != nil {
-			return err
+			return keepAlone(err, args[0], o.Alone)
 		}
 		for _, note := range r.Workload.Status.Notes {
 			a.Say("note: %s", note)

@@ -241,3 +241,12 @@ func TestOnlyCtrlCStopsTheRecoveryOfASite(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAdvisedRecoveryKeepsAlone(t *testing.T) {
+	refusal := errs.New(errs.Refused, "its newest point is damaged").WithNext("drover recover db --point 12:00")
+	for alone, want := range map[bool]string{false: "drover recover db --point 12:00", true: "drover recover db --alone --point 12:00"} {
+		if err := keepAlone(refusal, "db", alone); errs.NextOf(err) != want || err.Error() != refusal.Error() || errs.KindOf(err) != errs.Refused {
+			t.Errorf("%v → %s", err, errs.NextOf(err))
+		}
+	}
+}

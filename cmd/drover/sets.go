@@ -92,3 +92,12 @@ func (c *cluster) downWith(ctx context.Context, name string) []string {
 	}
 	return namesWhere(others, func(m api.Workload) bool { return m.Protection != nil && (!hadEnded(m.Status) || hadEnded(w.Status)) })
 }
+
+// keepAlone adds the caller's --alone to the recoveries that an error advises, which would else take the whole set back.
+func keepAlone(err error, name string, alone bool) error {
+	command := "drover recover " + name + " --"
+	if !alone || !strings.Contains(errs.NextOf(err), command) {
+		return err
+	}
+	return errs.New(errs.KindOf(err), "%w", err).WithNext("%s", strings.ReplaceAll(errs.NextOf(err), command, command+"alone --"))
+}

@@ -238,7 +238,7 @@ func (r HostRemove) apply(s *State, c meta) error {
 	if r.Off {
 		return r.applyOff(s, c)
 	}
-	owned, first := 0, ""
+	owned, first, allEnded := 0, "", true
 	for name, w := range s.Workloads {
 		m, moving := s.Migrations[w.Migration]
 		mayGet := moving && m.Target == r.Name && !m.Phase.Decided() || w.Before != nil && w.Before.Owner == r.Name
@@ -248,12 +248,17 @@ func (r HostRemove) apply(s *State, c meta) error {
 			continue
 		}
 		owned++
+		allEnded = allEnded && !w.Active() && !moving
 		if first == "" || name < first {
 			first = name
 		}
 	}
 	if owned > 0 {
-		return conflict("host %s still has %d services, %s among them", r.Name, owned, first).WithNext("drover drain %s", r.Name)
+		err := conflict("host %s still has %d services, %s among them", r.Name, owned, first)
+		if allEnded {
+			return err.WithNext("a drain moves only what runs: drover start %s, then drover drain %s; if it is not wanted: drover rm %[1]s", first, r.Name)
+		}
+		return err.WithNext("drover drain %s", r.Name)
 	}
 	s.dropHost(r.Name)
 	s.dropUsedTokens("worker", r.Name)

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -8,6 +9,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 )
+
+// removedHostsFormat is the first format in which a changed protection may go on naming a removed host.
+const removedHostsFormat = 9
 
 // WorkloadProtect sets a workload's protection. nil ends it, and orders its restore points dropped.
 type WorkloadProtect struct {
@@ -43,7 +47,8 @@ func (p WorkloadProtect) set(s *State, c meta) error {
 		return err
 	}
 	for _, host := range set.To {
-		if _, ok := s.Hosts[host]; !ok {
+		wasNamed := s.FormatNow() >= removedHostsFormat && w.Protection != nil && slices.Contains(w.Protection.To, host)
+		if _, ok := s.Hosts[host]; !ok && !wasNamed {
 			return unknown("host", host)
 		}
 	}

@@ -16,6 +16,9 @@ import (
 // Continue resumes a stopped tree on its owner, or on another host after making that host the owner.
 func (l *Lifecycle) Continue(ctx context.Context, name string, o api.ContinueOptions) (api.Workload, error) {
 	w, host, err := l.owner(name, "continue")
+	if w.Life == record.Lost && w.Migration == "" && o.Force && o.Host != "" && o.Host != w.Owner {
+		return l.TakeBack(ctx, w, o) // also if its owner has been removed
+	}
 	if err != nil {
 		return api.Workload{}, err
 	}

@@ -138,9 +138,12 @@ func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, 
 	}
 	h, err := l.node.Host(w.Owner)
 	switch {
-	case err != nil && w.Life == record.Lost:
+	case err != nil && w.Life == record.Lost && w.End == nil:
 		why := status.Lost(w)
 		return w, nil, errs.New(errs.Conflict, "cannot %s %s: %s", what, name, why.Text).WithNext("%s", why.Command)
+	case err != nil && w.Ended():
+		return w, nil, errs.New(errs.Conflict, "cannot %s %s: its host %s was removed from the cluster", what, name, w.Owner).
+			WithNext("%s", l.status.AfterHostRemoval(w))
 	case err != nil:
 		return w, nil, err
 	}

@@ -198,6 +198,14 @@ func (ms *Maintenances) Maintenances(ctx context.Context) ([]api.Maintenance, er
 			samePause := func(r reason.Reason) bool { return r.Code == why.Code }
 			m.Reasons = append(slices.DeleteFunc(slices.Clone(m.Reasons), samePause), why)
 		}
+		if m.State == api.PlanCancelled { // it cannot be resumed
+			m.Hosts = slices.Clone(m.Hosts)
+			for i, h := range m.Hosts {
+				if h.Step == api.StepFailed {
+					m.Hosts[i].Why.Command = "drover explain host/" + h.Name
+				}
+			}
+		}
 		if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) { // both may hold secrets
 			m.Spec.Command, m.Hosts = "", slices.Clone(m.Hosts)
 			for i := range m.Hosts {

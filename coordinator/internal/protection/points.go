@@ -73,9 +73,13 @@ func (pr *Protector) outputBlocked(w record.Workload, st workload.Status, now ti
 	if cause == "" {
 		return nil
 	}
+	alone := ""
+	if w.Labels[api.SetLabel] != "" { // or members without held output would join its protection, which needs a point host
+		alone = " --alone"
+	}
 	return []reason.Reason{
 		reason.New(reason.OutputBlocked, "%s answers nobody: its output waits for restore points, and %s", w.Name, cause).
-			WithCommand("fix that, or let another host join; to let it answer without them: drover protect %s --hold-output=false", w.Name),
+			WithCommand("fix that, or let another host join; to let it answer without them: drover protect %s --hold-output=false%s", w.Name, alone),
 	}
 }
 

@@ -6,6 +6,7 @@ package protection
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -154,8 +155,9 @@ func (pr *Protector) sharing(w record.Workload, p api.Protection) (others []reco
 		case name == w.Name:
 			return nil, errs.New(errs.Invalid, "%s is named twice", name)
 		case other.Ended():
-			return nil, errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, other.Life).
-				WithNext("drover show %s", name)
+			living := strings.Join(slices.DeleteFunc(slices.Clone(p.With), pr.hasEnded), ",")
+			return nil, errs.New(errs.Conflict, "%s is %s, so it cannot be protected with %s", name, other.Life, w.Name).
+				WithNext("drover show %s; to leave it out, repeat the command with --with=%q", name, living)
 		case w.Migration != "" || other.Migration != "":
 			return nil, errs.New(errs.Conflict, "%s or %s is being moved: only on one host can they have points of one instant",
 				w.Name, name).WithNext("try again when they have moved")

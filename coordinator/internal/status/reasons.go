@@ -72,6 +72,14 @@ func withoutHost(w record.Workload, lost reason.Reason) reason.Reason {
 	return lost.WithCommand("%s; drover restore %s --host HOST --dir DIR brings it back from a checkpoint", anew, w.Name)
 }
 
+// AfterHostRemoval returns the advice for a workload that had ended before its host was removed.
+func (v *Status) AfterHostRemoval(w record.Workload) string {
+	if v.fleet.NewestPoint(w) != nil {
+		return recoverOrForget(w.Name)
+	}
+	return fmt.Sprintf("drover restore %s --host HOST --dir DIR brings it back from a checkpoint; drover rm %[1]s forgets it, and frees its name", w.Name)
+}
+
 // takenForDead returns the reason for a tree that was stopped because its host was wrongly declared off.
 func takenForDead(w record.Workload) reason.Reason {
 	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its copy of %s since", w.Owner, w.Name).

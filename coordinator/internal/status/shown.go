@@ -111,6 +111,14 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 		out.Reasons = append(out.Reasons, v.refusals.of(w.Name, w.Epoch, now)...)
 		out.Reasons = append(out.Reasons, whyRestarted(w, now)...)
 	}
+	for i, why := range out.Reasons {
+		if w.End == nil || why.Code != reason.WorkloadExited && why.Code != reason.WorkloadCrashed && why.Code != reason.WorkloadLost {
+			continue
+		}
+		if _, removed := v.node.Host(w.Owner); removed != nil {
+			out.Reasons[i].Command = v.AfterHostRemoval(w)
+		}
+	}
 	if why, ok := drills[w.Name]; ok && w.Protection != nil && !w.Ended() && !why.Since.Before(w.Protection.Since) {
 		out.Reasons = append(out.Reasons, why)
 	}
