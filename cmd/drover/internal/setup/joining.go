@@ -156,6 +156,9 @@ func (m Member) Joined() (bool, error) {
 	if errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Forbidden { // none, or its certificates have expired
 		return false, nil
 	}
+	if _, missing := os.Stat(filepath.Join(m.Dir, pendingKey)); missing == nil && (err != nil || id.HostCert == nil) {
+		return false, nil //nolint:nilerr // a join was interrupted between the identity's files
+	}
 	if err != nil {
 		return false, err
 	}

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -54,5 +55,26 @@ func TestAJoinCanBeRepeatedAfterAFullDiskLeftItsKeyEmpty(t *testing.T) {
 	}
 	if again, err := m.key(); err != nil || !pki.SameKey(first.PublicKey(), again.PublicKey()) {
 		t.Errorf("the next attempt does not use the same key: %v", err)
+	}
+}
+
+func TestAJoinThatHasSavedAPartOfItsIdentityIsRepeated(t *testing.T) {
+	authority, err := pki.NewAuthority()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, err := authority.NewIdentity(pki.Worker("alpha"), time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, unwritten := range []string{"ca.pub", "user-cert.pub", "host-cert.pub"} {
+		m := Member{Role: pki.RoleWorker, Name: "alpha", Dir: t.TempDir()}
+		_, err := m.key()
+		if err := errors.Join(err, id.Save(m.Dir), os.Remove(filepath.Join(m.Dir, unwritten))); err != nil {
+			t.Fatal(err)
+		}
+		if already, err := m.Joined(); already || err != nil {
+			t.Errorf("without %s: %v, %v", unwritten, already, err)
+		}
 	}
 }
