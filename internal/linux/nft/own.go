@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"sync"
 	"io"
 
 	"github.com/google/nftables"
@@ -27,7 +28,18 @@ func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 			return nil, nil, err
 		}
 	}
-	return c, owner, nil
+	owners.Store(owner, true)
+	return c, ownership{owner}, nil
+}
+
+// owners has the open sockets of Own. The garbage collector would close one whose closer was dropped.
+var owners sync.Map
+
+type ownership struct{ socket *netlink.Conn }
+
+func (o ownership) Close() error {
+	owners.Delete(o.socket)
+	return o.socket.Close()
 }
 
 // addOwnedTable makes a table that the kernel removes when its netlink socket is closed (NFT_TABLE_F_OWNER, since Linux
