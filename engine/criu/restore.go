@@ -397,6 +397,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			if unfinished == nil {
 				unfinished = r.carried.install(ctx, r.pid)
 			}
+			if unfinished == nil {
+				unfinished = r.disarm(ctx)
+			}
 			return false, unfinished == nil
 		}
 		return true, false

@@ -13,6 +13,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/crit/images/eventpoll"
 	"github.com/checkpoint-restore/go-criu/v8/crit/images/fdinfo"
 	tcpstream "github.com/checkpoint-restore/go-criu/v8/crit/images/tcp-stream"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
@@ -22,6 +23,54 @@ import (
 	"drover/internal/model/migration"
 	"drover/testenv/internal/clients"
 )
+
+func TestAOneShotEpollEntryThatHasFiredStaysSilent(t *testing.T) {
+	const program = `
+import select, signal, socket
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+listener, poll, names, pairs = socket.create_server(("127.0.0.1", 0)), select.epoll(), {}, {}
+for name, flag in [("fired", select.EPOLLONESHOT), ("armed", select.EPOLLONESHOT), ("edge", select.EPOLLET), ("level", 0)] + [(n, 0) for n in range(200)]:
+    _, s = pairs[name] = socket.create_connection(listener.getsockname()), listener.accept()[0]
+    names[s.fileno()] = name
+    poll.register(s, select.EPOLLIN | flag)
+pairs["fired"][0].send(b"x")
+poll.poll()
+pairs["fired"][1].recv(1)
+for name in "armed", "edge", "level":
+    pairs[name][0].send(b"x")
+print("ready", flush=True)
+signal.sigwait([signal.SIGUSR1])
+pairs["fired"][1].shutdown(socket.SHUT_RDWR)
+print(*sorted(names[fd] for fd, _ in poll.poll(0)), flush=True)
+signal.pause()
+`
+	onHost(t, func() {
+		for _, carry := range []bool{false, true} {
+			v := startOutside(t, "python3", "-c", program)
+			eventually(t, "it is ready", func() bool { return slices.Contains(v.reports(t), "ready") })
+			w := &waiting{T: t, outside: v, e: criu.New(criu.Config{Injector: startInjector})}
+			options := engine.Options{TCPEstablished: true, QuietTCP: true, CarryConnections: carry}
+			var memory copied
+			w.finish(w.dump(engine.DumpRequest{Options: options, Lazy: true}, func() { memory = copyMemory(t, v.tree, w.images.Name()) }))
+			carried, err := image.ReadCarried(w.images.Name())
+			if must(t, err); carry != (carried.Count() > 0) {
+				t.Fatalf("%d connections are carried", carried.Count())
+			}
+			eventually(t, "the tree is gone", func() bool { return unix.Kill(v.tree.Pid, 0) != nil })
+			filler := startFiller(t, w.e, v.tree, w.images.Name(), memory)
+			h, err := w.e.Restore(t.Context(), engine.RestoreRequest{Images: w.images, Cgroup: v.tree.Cgroup, Options: options, Lazy: true})
+			must(t, err)
+			_, err = filler.Fill(t.Context(), nil)
+			must(t, err)
+			w.finish(h)
+			must(t, unix.Kill(v.tree.Pid, unix.SIGUSR1))
+			eventually(t, "it has polled", func() bool { return len(v.reports(t)) > 1 })
+			if got := v.reports(t)[1]; got != "armed edge level" {
+				t.Errorf("with %d connections carried, these report events: %s", carried.Count(), got)
+			}
+		}
+	})
+}
 
 func TestExpandedImagesAreThoseThatCRIUWrites(t *testing.T) {
 	onHost(t, func() {

@@ -138,22 +138,28 @@ func install(root int, a *answer) error {
 	return nil
 }
 
-// installIn fills one process. It does not try a second thread, because the first may have done a part.
+// installIn fills one process.
 func installIn(table, pid int) error {
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return fmt.Errorf("find a process that has connections: %w", err)
-	}
-	defer unix.Close(pidfd)
-	entry, err := findEntryAgain(pid)
-	if err == nil {
-		err = withThread(pid, pidfd, entry, func(t *thread) error {
-			t.blocks = true
-			return t.withRunner(pid, func(r *runner) error { return stash.Install(table, pid, r) })
-		}, new(time.Duration))
-	}
-	if err != nil {
+	if err := inRestored(pid, func(r *runner) error { return stash.Install(table, pid, r) }); err != nil {
 		return fmt.Errorf("give pid %d its connections: %w", pid, err)
 	}
 	return nil
+}
+
+// inRestored lets f make calls in a process that has not run yet. It does not try a second thread, because the first may
+// have done a part.
+func inRestored(pid int, f func(*runner) error) error {
+	pidfd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return fmt.Errorf("find the process: %w", err)
+	}
+	defer unix.Close(pidfd)
+	entry, err := findEntryAgain(pid)
+	if err != nil {
+		return err
+	}
+	return withThread(pid, pidfd, entry, func(t *thread) error {
+		t.blocks = true
+		return t.withRunner(pid, f)
+	}, new(time.Duration))
 }

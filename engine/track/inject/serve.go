@@ -108,6 +108,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		fd, err = inFile(offer(r.Pid, pidfd))
 	case r.Clone:
 		fd, err = inFile(cloneAll(r.Pid, pidfd))
+	case r.Disarm:
+		err = disarm(r.Pid, pidfd)
 	case r.Install:
 		err = install(r.Pid, &a)
 	case r.Peek != nil:

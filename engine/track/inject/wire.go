@@ -55,7 +55,8 @@ type (
 		Stash      bool `json:"stash,omitempty"`
 		AwaitStash bool `json:"await_stash,omitempty"`
 		Install    bool `json:"install,omitempty"`
-		Offer      bool `json:"offer,omitempty"` // comes with a file that has a list of pids
+		Offer      bool `json:"offer,omitempty"`  // comes with a file that has a list of pids
+		Disarm     bool `json:"disarm,omitempty"` // comes with one that has a list of epoll files
 		// The first step of Hidden comes with a file that has a hiding, in place of the pidfd. HideClones comes with one that has a
 		// cloneOrder, Clone with one that has a socketOffer, and LinkFiller with a socket.
 		Hidden     hiddenStep `json:"hidden,omitempty"`

@@ -200,6 +200,9 @@ func (in *installation) run(more []Call, data []byte) error {
 	return runAll(in.process, calls, data)
 }
 
+// errCall marks the failure of a call that the process has made, and begins its text.
+var errCall = errors.New("system call")
+
 // runAll makes calls, none of which may fail.
 func runAll(p Process, calls []Call, data []byte) error {
 	results := slices.Clone(calls)
@@ -208,7 +211,7 @@ func runAll(p Process, calls []Call, data []byte) error {
 	}
 	for i, r := range results {
 		if r.Number < 0 {
-			return fmt.Errorf("system call %d with the arguments %d: %w", calls[i].Number, calls[i].Args, unix.Errno(-r.Number))
+			return fmt.Errorf("%w %d with the arguments %d: %w", errCall, calls[i].Number, calls[i].Args, unix.Errno(-r.Number))
 		}
 	}
 	return nil
@@ -216,21 +219,29 @@ func runAll(p Process, calls []Call, data []byte) error {
 
 // watch fills the epoll files. An entry belongs to a number, so only the process itself can add it.
 func watch(p Process, epolls []image.Epoll) error {
+	for _, e := range epolls {
+		if err := control(p, e.FD, unix.EPOLL_CTL_ADD, e.Watches); err != nil {
+			return fmt.Errorf("fill the epoll file at descriptor %d: %w", e.FD, err)
+		}
+	}
+	return nil
+}
+
+// control has the process call epoll_ctl for each of the entries.
+func control(p Process, epoll int, op uint64, watches []image.Watch) error {
 	var calls []Call
 	var events []byte
-	for _, e := range epolls {
-		for some := range slices.Chunk(e.Watches, MostCalls) {
-			calls, events = calls[:0], events[:0]
-			for _, w := range some {
-				calls = append(calls, Call{unix.SYS_EPOLL_CTL, [4]uint64{uint64(e.FD), unix.EPOLL_CTL_ADD, uint64(w.FD), p.Data() + uint64(len(events))}})
-				if events = binary.LittleEndian.AppendUint32(events, w.Events); runtime.GOARCH != "amd64" { // only there is it packed
-					events = append(events, 0, 0, 0, 0)
-				}
-				events = binary.LittleEndian.AppendUint64(events, w.Data)
+	for some := range slices.Chunk(watches, MostCalls) {
+		calls, events = calls[:0], events[:0]
+		for _, w := range some {
+			calls = append(calls, Call{unix.SYS_EPOLL_CTL, [4]uint64{uint64(epoll), op, uint64(w.FD), p.Data() + uint64(len(events))}})
+			if events = binary.LittleEndian.AppendUint32(events, w.Events); runtime.GOARCH != "amd64" { // only there is it packed
+				events = append(events, 0, 0, 0, 0)
 			}
-			if err := runAll(p, calls, events); err != nil {
-				return fmt.Errorf("fill the epoll file at descriptor %d: %w", e.FD, err)
-			}
+			events = binary.LittleEndian.AppendUint64(events, w.Data)
+		}
+		if err := runAll(p, calls, events); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -36,6 +36,18 @@ type Repairs struct {
 	FIFOs    []FIFO
 	Sockets  []Socket
 	Eventfds []Eventfd
+	Epolls   []EpollFile // only those with an entry that has fired
+}
+
+// EpollFile is an epoll file in CRIU's images.
+type EpollFile struct {
+	ID      uint64
+	Watches []Watch
+}
+
+// HasFired reports whether this is an EPOLLONESHOT entry that has reported an event, and was not armed again.
+func (w Watch) HasFired() bool {
+	return w.Events&(unix.EPOLLONESHOT|unix.EPOLLERR) == unix.EPOLLONESHOT
 }
 
 // Timer is a timerfd.
@@ -116,6 +128,10 @@ func ReadRepairs(dir string) (all Repairs, err error) {
 			all.Sockets = append(all.Sockets, socketOf(id, inner))
 		case typeEventfd:
 			all.Eventfds = append(all.Eventfds, Eventfd{ID: id, Flags: int(inner.number(2)), Count: inner.number(4)})
+		case typeEpoll:
+			if watches := watchesOf(inner); slices.ContainsFunc(watches, Watch.HasFired) {
+				all.Epolls = append(all.Epolls, EpollFile{id, watches})
+			}
 		case typeRegular:
 			flags[id] = int(inner.number(2))
 			if size, is := inner.one(ownPipeSize); is {
@@ -141,6 +157,16 @@ func timerOf(id uint64, f fields) Timer {
 	t.Spec.Value = unix.Timespec{Sec: int64(f.number(7)), Nsec: int64(f.number(8))}
 	t.Spec.Interval = unix.Timespec{Sec: int64(f.number(9)), Nsec: int64(f.number(10))}
 	return t
+}
+
+// watchesOf decodes the entries of an eventpoll_file_entry (images/eventpoll.proto).
+func watchesOf(f fields) (all []Watch) {
+	var w fields
+	for b := range f.strings(4) {
+		w, _ = parseInto(w, b)
+		all = append(all, Watch{FD: int32(w.number(2)), Events: uint32(w.number(3)), Data: w.number(4)})
+	}
+	return all
 }
 
 // socketOf decodes an inet_sk_entry or a unix_sk_entry.

@@ -1,0 +1,36 @@
+package inject
+
+import (
+	"context"
+
+	"drover/internal/linux/carry"
+	"drover/internal/linux/image"
+)
+
+// disarm applies carry.Disarm to epoll files of a process.
+func disarm(pid, order int) error {
+	var epolls []image.Epoll
+	if err := readJSON(order, &epolls); err != nil {
+		return err
+	}
+	return inRestored(pid, func(r *runner) error {
+		for _, e := range epolls {
+			if err := carry.Disarm(pid, r, e); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Disarm disarms the one-shot entries that had fired, in epoll files of a process that CRIU is still restoring. After an
+// error the tree must be killed.
+func (i *Injector) Disarm(ctx context.Context, pid int, epolls []image.Epoll) error {
+	file, err := jsonFile(epolls)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, _, err = i.ask(ctx, request{Pid: pid, Disarm: true}, int(file.Fd()))
+	return err
+}
