@@ -14,6 +14,7 @@ type zooProgram struct {
 	takes   []string // directories that must be found for it
 	clients int      // that ask it at the same time; 0 is one
 	connect connecting
+	logsIn  bool // its clients get sessions of systemd-logind
 }
 
 // zoo are the programs that TestZoo moves. Debian's packages of them are in the hosts' root file system or in zooExtras.
@@ -119,7 +120,7 @@ var zoo = []zooProgram{
 		configure: "mkdir -p /run/sshd",
 		command:   []string{"/usr/sbin/sshd", "-D"},
 		stays:     []string{"/root/.ssh", "/run/sshd.pid", "/run/motd.dynamic"},
-		clients:   2, connect: sshClient,
+		clients:   2, connect: sshClient, logsIn: true,
 	},
 }
 

@@ -132,6 +132,10 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 		start = r.startUnit
 	}
 	how := start(t)
+	if r.asUnit && r.logsIn {
+		t.Run("a login is refused", r.switchOffLogind)
+		hosttest.Eventually(t, "the login has ended", func() bool { return s.Ask(t, "doctor", r.name, "--to", "beta").Code == 0 })
+	}
 	load := startLoad(t, r.zooProgram, s, r.address)
 	var frozen []time.Duration
 	var confined []string

@@ -58,6 +58,20 @@ func (r *zooRun) startUnit(t *testing.T) string {
 	return how
 }
 
+// switchOffLogind logs in, expects the doctor to refuse a move, and runs the command that it advises.
+func (r *zooRun) switchOffLogind(t *testing.T) {
+	s := r.s
+	fixture.Check(t, r.connect(t, s, r.address, r.clients)(1))
+	a := s.Ask(t, "doctor", r.name, "--to", "beta")
+	_, advice, isNamed := strings.Cut(a.Out, "pam_systemd")
+	if a.Code == 0 || !isNamed {
+		t.Fatalf("the doctor says %s%s", a.Out, a.Complaint)
+	}
+	for _, m := range s.Workers {
+		on(t, m, strings.Split(advice, "`")[1])
+	}
+}
+
 // adopt adopts the unit when it listens.
 func (r *zooRun) adopt(t *testing.T) {
 	t.Helper()

@@ -139,6 +139,9 @@ func isPrepared(f workerapi.File) bool {
 // fixFile returns the advice for a file that is missing or differs on the target.
 func (dst *Target) fixFile(inv workerapi.Inventory, want workerapi.File) string {
 	switch pkg := dst.Packages[want.Path]; {
+	case path.Dir(want.Path) == "/run/systemd/sessions":
+		return "it stands for a login, which systemd-logind ties to " + inv.Host + ": let those users log out, or move it with --mode cold; " +
+			"logins move live only without pam_systemd, which `pam-auth-update --disable systemd` switches off"
 	case want.Append:
 		return "it is open for writing: " + carryWritten(inv, want.Path)
 	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "" && !discover.IsSystem(want.Path):
@@ -158,7 +161,7 @@ func carryWritten(inv workerapi.Inventory, file string) string {
 			return fmt.Sprintf("%s, and /%s moves with it", spec.UpdateWith("--"+own+" own"), own)
 		}
 	}
-	if !discover.IsSystem(dir) {
+	if !discover.IsSystem(dir) && volumes.MayReplace(dir) == nil {
 		return "put its directory on a volume, which moves with the service: " + spec.AgainWith([]string{dir})
 	}
 	if !discover.IsHosts(file) && volumes.MayReplace(file) == nil {

@@ -100,7 +100,7 @@ func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 		"/var/log/scribe.log": "/var/log/scribe.log", "/run/crond.pid": "/run/crond.pid", "/dev/shm/queue": "/var/lib/web",
 		"/etc/app.state": "/etc/app.state", "/tmp/x": "/tmp/x", "/home/ada/notes": "/home/ada/notes", "/x": "/x",
 		"/run/user/1000/x": "/run/user/1000/x", "/var/lib/misc/leases": "/var/lib/web", "/usr/local/bin/x": "/usr/local/bin/x",
-		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data",
+		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data", "/run/systemd/inhibit/1.ref": "/var/lib/web",
 	} {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
 		if got := new(Target).fixFile(inv, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume+"`") {
