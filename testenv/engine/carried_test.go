@@ -26,7 +26,7 @@ import (
 
 func TestAOneShotEpollEntryThatHasFiredStaysSilent(t *testing.T) {
 	const program = `
-import select, signal, socket
+import os, select, signal, socket
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 listener, poll, names, pairs = socket.create_server(("127.0.0.1", 0)), select.epoll(), {}, {}
 for name, flag in [("fired", select.EPOLLONESHOT), ("armed", select.EPOLLONESHOT), ("edge", select.EPOLLET), ("level", 0)] + [(n, 0) for n in range(200)]:
@@ -36,12 +36,19 @@ for name, flag in [("fired", select.EPOLLONESHOT), ("armed", select.EPOLLONESHOT
 pairs["fired"][0].send(b"x")
 poll.poll()
 pairs["fired"][1].recv(1)
+reader, writer = os.pipe()
+names[reader] = "pipe"
+poll.register(reader, select.EPOLLIN | select.EPOLLONESHOT)
+os.write(writer, b"x")
+poll.poll()
+os.read(reader, 1)
 for name in "armed", "edge", "level":
     pairs[name][0].send(b"x")
 print("ready", flush=True)
 signal.sigwait([signal.SIGUSR1])
 pairs["fired"][1].shutdown(socket.SHUT_RDWR)
-print(*sorted(names[fd] for fd, _ in poll.poll(0)), flush=True)
+os.close(writer)
+print(*sorted(names[fd] for fd, _ in poll.poll(0)), *os.read(reader, 1), flush=True)
 signal.pause()
 `
 	onHost(t, func() {

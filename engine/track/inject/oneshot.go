@@ -5,6 +5,7 @@ import (
 
 	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
 )
 
 // disarm applies carry.Disarm to epoll files of a process.
@@ -12,6 +13,11 @@ func disarm(pid, order int) error {
 	var epolls []image.Epoll
 	if err := readJSON(order, &epolls); err != nil {
 		return err
+	}
+	if most := proc.MostFiles(pid) - 2; proc.AboutDescriptors(pid) > most { // the runner needs a pair of sockets
+		if open, err := proc.DescriptorNames(pid); err != nil || len(open) > most {
+			return err
+		}
 	}
 	return inRestored(pid, func(r *runner) error {
 		for _, e := range epolls {

@@ -15,6 +15,7 @@ const (
 	fieldRegular = 3
 
 	typeRegular = 1
+	typePipe    = 2
 	typeFIFO    = 3
 	typeUnix    = 5
 	typeEventfd = 6
@@ -37,6 +38,8 @@ type Repairs struct {
 	Sockets  []Socket
 	Eventfds []Eventfd
 	Epolls   []EpollFile // only those with an entry that has fired
+	// PipeWriters has the ids of the write ends of unnamed pipes, unless they ask for SIGIO.
+	PipeWriters []uint64
 }
 
 // EpollFile is an epoll file in CRIU's images.
@@ -128,6 +131,10 @@ func ReadRepairs(dir string) (all Repairs, err error) {
 			all.Sockets = append(all.Sockets, socketOf(id, inner))
 		case typeEventfd:
 			all.Eventfds = append(all.Eventfds, Eventfd{ID: id, Flags: int(inner.number(2)), Count: inner.number(4)})
+		case typePipe:
+			if inner.number(3)&(unix.O_ACCMODE|unix.O_ASYNC) == unix.O_WRONLY {
+				all.PipeWriters = append(all.PipeWriters, id)
+			}
 		case typeEpoll:
 			if watches := watchesOf(inner); slices.ContainsFunc(watches, Watch.HasFired) {
 				all.Epolls = append(all.Epolls, EpollFile{id, watches})

@@ -1,8 +1,8 @@
 package nft
 
 import (
-	"sync"
 	"io"
+	"sync"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
