@@ -79,7 +79,7 @@ func (pr *Protector) outputBlocked(w record.Workload, st workload.Status, now ti
 	}
 	return []reason.Reason{
 		reason.New(reason.OutputBlocked, "%s answers nobody: its output waits for restore points, and %s", w.Name, cause).
-			WithCommand("fix that, or let another host join; to let it answer without them: drover protect %s --hold-output=false%s", w.Name, alone),
+			WithCommand("fix that, or let another host join; to let it answer without them: drover protect %s%s --hold-output=false", w.Name, alone),
 	}
 }
 
