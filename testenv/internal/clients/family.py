@@ -91,6 +91,8 @@ def fork(n):
     out = socket.create_connection(door.getsockname())
     events = select.epoll()
     events.register(out, select.EPOLLIN), events.register(signals, select.EPOLLIN)
+    if n == 7:  # an entry that has fired
+        events.modify(out, select.EPOLLOUT | select.EPOLLONESHOT), events.poll()
     if n == 1:  # a lock
         fcntl.lockf(own, fcntl.LOCK_SH, 1)
     if n == 2:  # a pipe of its own
