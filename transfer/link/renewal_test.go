@@ -1,12 +1,12 @@
 package link_test
 
 import (
-	"syscall"
-	"sync/atomic"
 	"context"
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
