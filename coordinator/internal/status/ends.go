@@ -15,6 +15,9 @@ const crashShownFor = 5 * time.Minute
 // whyExited says how a workload has ended. pointed is true if it has a restore point, which removing it would delete.
 func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reason {
 	end := w.End
+	if !w.Ended() { // its host has reported the end, which is about to be recorded
+		end = st.End
+	}
 	if end == nil {
 		return whyExitedUnderOlder(w, st, pointed)
 	}

@@ -41,3 +41,10 @@ func TestACrashIsShownForFiveMinutesAfterItsRestart(t *testing.T) {
 		t.Errorf("after four minutes %v, after six %v", soon, late)
 	}
 }
+
+func TestACrashIsAProblemBeforeItIsRecorded(t *testing.T) {
+	st := workload.Status{State: workload.Exited, End: &workload.End{Cause: workload.Crashed}}
+	if why := whyExited(record.Workload{Name: "shop", Life: record.Started}, st, false); why.Code != reason.WorkloadCrashed {
+		t.Errorf("its reason is %+v", why)
+	}
+}
