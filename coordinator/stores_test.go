@@ -332,6 +332,27 @@ func TestHeldOutputCanBeSwitchedOffAfterItsPointHostWasRemoved(t *testing.T) {
 	})
 }
 
+func TestALeaseCanBeSwitchedOffWhileItsPointHostIsDown(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta := c.addHost("beta")
+		spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}}
+		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		c.protect(api.Protection{Every: time.Second, Copies: 1, Lease: time.Minute, OrFilesOnly: true})
+		c.burns(beta)
+		c.kill(c.leader()) // the next leader has no result of the doctor for beta
+		c.waitFor("another one leads", func() bool { return c.leader() != nil })
+		c.awaitCause("beta", reason.HostSilent)
+		if _, err := c.any().Protect(t.Context(), "redis", api.Protection{Every: time.Minute, Copies: 1}); err == nil {
+			t.Error("another interval was accepted without a point host")
+		}
+		w := must(c.any().Protect(t.Context(), "redis", api.Protection{Every: time.Second, Copies: 1}))(t)
+		if w.Protection.Lease != 0 {
+			t.Errorf("the lease is still %s", w.Protection.Lease)
+		}
+	})
+}
+
 func TestHeldOutputThatGetsNoPointsIsAnError(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")

@@ -81,7 +81,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	if _, err := pr.fleet.Awake(w.Owner); err != nil {
 		return api.Workload{}, err
 	}
-	if onlyEndsHolding(w.Protection, p) { // the remedy for blocked output must not need a point host
+	if onlySwitchesOff(w.Protection, p) { // the remedy for a blocked or frozen workload must not need a point host
 		if err := pr.node.Record(ctx, record.WorkloadProtect{Name: name, Protection: &p}); err != nil {
 			return api.Workload{}, err
 		}
@@ -124,11 +124,16 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	return protected, err
 }
 
-// onlyEndsHolding reports whether p is the protection old without its held output. old may be nil.
-func onlyEndsHolding(old *api.Protection, p api.Protection) bool {
-	held := p
-	held.HoldOutput = true
-	return old != nil && !p.HoldOutput && old.Same(held)
+// onlySwitchesOff reports whether p differs from old at most by having no held output or no lease. old may be nil.
+func onlySwitchesOff(old *api.Protection, p api.Protection) bool {
+	if old == nil {
+		return false
+	}
+	p.HoldOutput = p.HoldOutput || old.HoldOutput
+	if p.Lease == 0 {
+		p.Lease, p.OrFilesOnly = old.Lease, old.OrFilesOnly
+	}
+	return old.Same(p)
 }
 
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
