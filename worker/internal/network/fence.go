@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"errors"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -165,6 +166,16 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	err := openFence(nsPath, addr)
+	// Each table may go between the look and the change: by a firewall's reload, or by a workload that shares the fence.
+	for left := len(tablesIn(nsPath, addr)); left > 0 && errors.Is(err, unix.ENOENT); left-- {
+		err = openFence(nsPath, addr)
+	}
+	return err
+}
+
+// openFence inserts an accept rule into each chain of the fence's closed tables.
+func openFence(nsPath string, addr netip.Addr) error {
 	return withTables(nsPath, func(c *nftables.Conn) error {
 		closed, err := closedTables(c, tablesIn(nsPath, addr))
 		if err != nil {

@@ -1,10 +1,12 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -60,6 +62,30 @@ func TestAFenceHidesAConnectionWithoutEndingIt(t *testing.T) {
 		}
 		if left := tables(t, ns); len(left) != 0 {
 			t.Errorf("tables are left: %v", left)
+		}
+	})
+}
+
+// The copies in a drill share a fence, and a firewall's reload may remove one at any time.
+func TestAFenceMayBeRemovedWhileItIsOpened(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
+		ns, addr := l.workload("alpha", "redis", Config{Address: address}), address.Addr()
+		for range 20 {
+			if err := Fence(ctx, ns, addr); err != nil {
+				t.Fatal(err)
+			}
+			var all sync.WaitGroup
+			for _, lift := range []func(context.Context, string, netip.Addr) error{Open, Open, Unfence, Open, Unfence} {
+				all.Go(func() {
+					if err := lift(ctx, ns, addr); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
+			if left := tables(t, ns); len(left) != 0 {
+				t.Fatalf("tables are left: %v", left)
+			}
 		}
 	})
 }
