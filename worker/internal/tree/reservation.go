@@ -18,7 +18,7 @@ type Reservation interface {
 	Cgroup() string
 	Images() string // this migration's image directory: tmpfs, mode 0700
 	// Accept records the released tree as this host's workload at the new epoch, lifts the fence and announces the
-	// address. pid is the tree's root; stopped is true if it was released stopped.
+	// address, unless the tree has crashed. pid is the tree's root; stopped is true if it was released stopped.
 	Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error
 	// Alive reports whether the accepted tree's root still runs. If not, it returns the signal or the exit code; code
 	// is nil if unknown.

@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/queue"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
@@ -222,7 +223,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	if r.Cold != nil {
 		return s.acceptStartedLocked(ctx, r, epoch)
 	}
-	first := r.State == records.Reserved
+	first, crashed := r.State == records.Reserved, false
 	if first {
 		st, err := s.client.State(ctx)
 		if err != nil {
@@ -233,11 +234,15 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		}
 		r.Epoch, r.Started = epoch, time.Now().UTC()
 		r.Runs(pid, st.Birth, stopped)
+		crashed = st.Exited && (st.Signal != 0 || st.Known && st.Code != 0)
 		s.followDatagrams()
 	}
-	// Unfence before saving, because the tree is unreachable until then. After a crash both are repeated.
-	if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {
-		return err
+	// Unfence before saving, because the tree is unreachable until then. A restarted worker repeats both. A tree that has
+	// crashed stays fenced: this host would reset the connections that the source is about to take back.
+	if !crashed {
+		if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {
+			return err
+		}
 	}
 	if err := s.mover.Here.Store.Put(r); err != nil {
 		return err
@@ -334,6 +339,9 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
+	if err := s.unfenceCrashed(ctx, r); err != nil {
+		return err
+	}
 	s.mover.Here.SweepPrograms(ctx, r)
 	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
@@ -349,4 +357,17 @@ func (s *reservation) Keep(ctx context.Context) error {
 	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
 	s.mover.Follower.Supervise(s.e)
 	return nil
+}
+
+// unfenceCrashed lifts the fence that Accept has left around a crashed tree, if its end is not recorded yet. An end that
+// is recorded after the move keeps the address as it is, for the service's next tree.
+func (s *reservation) unfenceCrashed(ctx context.Context, r records.Record) error {
+	at := s.mover.Here.Address(r.Spec)
+	if !r.Alive() || r.State == workload.Fenced || !address.IsOnlyFenced(at) {
+		return nil
+	}
+	if alive, _, _ := s.rootState(); alive {
+		return nil
+	}
+	return at.Publish(ctx)
 }
