@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -63,15 +64,27 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 		err = errs.New(errs.Unavailable, "it is on no Ethernet link that is up in %s", where(nsPath))
 	default:
 		err = sendAll(senders)
+		repeating.Store(announced{nsPath, addr}, senders[0])
 		go repeat(nsPath, addr, senders, err)
 	}
 	return errs.Wrap(err, "announce address %s", addr)
 }
 
+// announced is an address in a namespace.
+type announced struct {
+	nsPath string
+	addr   netip.Addr
+}
+
+// repeating maps each address whose announcements are still being repeated to their first sender. Fence removes the
+// entry, so that they end even if a firewall's reload removes the fence.
+var repeating sync.Map
+
 // repeat sends the later announcements, for about 100 ms. One that was dropped does not count. err is the result of the
 // first.
 func repeat(nsPath string, addr netip.Addr, senders []*sender, err error) {
 	defer closeAll(senders)
+	defer repeating.CompareAndDelete(announced{nsPath, addr}, senders[0])
 	for left, began := announcements, time.Now(); time.Since(began) < droppedFor; err = sendAll(senders) {
 		pause := droppedEvery
 		if !errors.Is(err, unix.ENOBUFS) { // any other failure counts: the link may have gone
@@ -83,6 +96,9 @@ func repeat(nsPath string, addr netip.Addr, senders []*sender, err error) {
 		wait.For(pause)
 		// Check explicitly, because packet sockets bypass nftables.
 		if fenced, err := Fenced(context.Background(), nsPath, addr); err != nil || fenced || !addressIn(nsPath, addr) {
+			return
+		}
+		if first, _ := repeating.Load(announced{nsPath, addr}); first != senders[0] {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
+	"drover/internal/testwait"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/address/addresstest"
@@ -209,4 +210,42 @@ func TestAnAddressInAClusterNetworkKeepsTheContract(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnAdoptedAddressReachesNeighboursThatKnewItElsewhere(t *testing.T) {
+	h, neighbour := onASegment(t)
+	a := h.Of(workload.Spec{Name: "db", Kind: workload.Adopt, Address: "10.0.0.50/24", Link: "up"})
+	old := netlink.Neigh{IP: a.Addr().AsSlice(), HardwareAddr: []byte{2, 0, 0, 0, 0, 9}, State: netlink.NUD_REACHABLE}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(network.Within(neighbour, func() error {
+		link, err := netlink.LinkByName("eth0")
+		if err != nil {
+			return err
+		}
+		old.LinkIndex = link.Attrs().Index
+		return netlink.NeighSet(&old)
+	}))
+	learned := func() (has bool) {
+		check(network.Within(neighbour, func() error {
+			all, err := netlink.NeighList(old.LinkIndex, netlink.FAMILY_V4)
+			has = slices.ContainsFunc(all, func(n netlink.Neigh) bool {
+				return n.IP.Equal(old.IP) && !slices.Equal(n.HardwareAddr, old.HardwareAddr)
+			})
+			return err
+		}))
+		return has
+	}
+	check(errors.Join(a.Fence(t.Context()), a.Attach(t.Context(), false)))
+	time.Sleep(50 * time.Millisecond) //nolint:forbidigo // nothing may arrive in this time
+	if learned() {
+		t.Error("the address was announced behind its fence")
+	}
+	check(errors.Join(a.Detach(t.Context()), a.Attach(t.Context(), false)))
+	testwait.Until(t, "the neighbour no longer sends to the address's former host", learned)
+	check(a.Detach(t.Context()))
 }

@@ -25,7 +25,17 @@ func (a held) Attach(ctx context.Context, fenced bool) error {
 			return err
 		}
 	}
-	return network.HoldAddress(ctx, a.link, a.prefix)
+	had, err := network.HasAddress(a.Addr())
+	if err == nil {
+		err = network.HoldAddress(ctx, a.link, a.prefix)
+	}
+	if err != nil || had || fenced {
+		return err
+	}
+	if closed, err := network.Fenced(ctx, "", a.Addr()); err != nil || closed { // only Publish lifts a fence
+		return err
+	}
+	return a.announce(ctx, "") // neighbours may know the address from another host
 }
 
 func (a held) Detach(ctx context.Context) error {

@@ -43,17 +43,26 @@ func CanAsk(link string, address netip.Prefix) error {
 }
 
 // publish opens the fence in a namespace, announces the address and calls then. It deletes the fence's rules last,
-// because that is slow. A failed announcement only delays clients, so it does not hold up the tree.
+// because that is slow.
 func (s segment) publish(ctx context.Context, ns string, then func()) error {
 	if err := network.Open(ctx, ns, s.Addr()); err != nil {
 		return err
 	}
+	if err := s.announce(ctx, ns); err != nil {
+		return err
+	}
+	then() // not concurrently with Unfence: a half-removed fence may look closed
+	s.host.reachable()
+	return network.Unfence(ctx, ns, s.Addr())
+}
+
+// announce tells the neighbours that the address is in a namespace, and fails only if it is not. Any other failure only
+// delays clients, so it does not hold up the tree.
+func (s segment) announce(ctx context.Context, ns string) error {
 	if err := network.Announce(ctx, ns, s.Addr()); errs.KindOf(err) == errs.NotFound {
 		return err
 	} else if err != nil && ctx.Err() == nil {
 		s.host.Log.Warn("neighbours may not find a workload at once", "workload", s.workload, "error", err)
 	}
-	then() // not concurrently with Unfence: a half-removed fence may look closed
-	s.host.reachable()
-	return network.Unfence(ctx, ns, s.Addr())
+	return nil
 }
