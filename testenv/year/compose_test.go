@@ -66,6 +66,17 @@ func (s *settling) repeatOneShot(p api.Problem) {
 	}
 }
 
+// freeKeptPort restarts dockerd as health advises, if the host of box has gone down and no container there has a port.
+func (s *settling) freeKeptPort(p api.Problem) {
+	const restart = "systemctl restart docker"
+	owner := s.workloads["box"].Owner
+	if strings.Contains(p.Command, "`"+restart+"`") && s.intents.has(down, owner) && s.followed[restart] == 0 {
+		s.followed[restart]++
+		s.on(s.machine(owner), "docker ps --format '{{.Ports}}' | grep : || "+restart)
+		s.trace.count("ports that dockerd had kept", 1)
+	}
+}
+
 // projectIsWhole checks rule 12. After a recovery or a restore the project may be older, and its host's files newer.
 func (s *settling) projectIsWhole() *obstacle {
 	w, has := s.workloads["box"]

@@ -291,6 +291,7 @@ func (s *settling) followAdvice() (o *obstacle) {
 				s.repairBucket(c.Code)
 				s.acceptOwnFiles(p)
 				s.repeatOneShot(p)
+				s.freeKeptPort(p)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}

@@ -79,18 +79,3 @@ func OwnEnd(at time.Time, code, signal int) End {
 	}
 	return End{Cause: Finished, At: at}
 }
-
-// WhereOutputIs returns the advice that shows what a workload on that host has written.
-func (s Spec) WhereOutputIs(host string) string {
-	switch manager, container := s.Container(); {
-	case s.Traits().OwnOutput:
-		return "drover logs " + s.Name + " shows its output"
-	case manager == Kube:
-		return "`kubectl logs POD` shows its output"
-	case container != "":
-		return "`" + manager + " logs " + container + "` on " + host + " shows its output"
-	case s.Find.Unit != "":
-		return "`journalctl -u " + s.Find.Unit + "` on " + host + " shows its output"
-	}
-	return "see the logs of " + host
-}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -196,6 +197,28 @@ func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
 	awaitNext(t, s, w, workload.HostDown)
 	s.Move(t, "db", "alpha")
 	has(s.Alpha, files)
+	answersPing(t, s)
+}
+
+// A power cut while dockerd starts a container can leave its endpoint stored, and its sandbox not.
+func TestAdviceFreesAPortThatDockerdHasKept(t *testing.T) {
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, "docker run -d --name db --init -p 6379:6379 -v data:/data"+redisInImage)
+	s.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24")
+	const stored = "/var/lib/docker/network/files/local-kv.db"
+	on(t, s.Alpha, "LC_ALL=C sed s,/sandbox/,/sandboy/,g "+stored+" > /root/cut")
+	s.Do(t, "stop", "db")
+	on(t, s.Alpha, "systemctl stop docker.socket docker; cp /root/cut "+stored+"; systemctl start docker")
+
+	const restart = "systemctl restart docker"
+	refusal := s.Refuses(t, errs.Failed, []string{"already allocated"}, "start", "db")
+	for _, advice := range []string{refusal.Complaint, s.AwaitProblem(t, reason.WorkloadCrashed, "db").Command} {
+		if !strings.Contains(advice, "has port 6379") || !strings.Contains(advice, restart) {
+			t.Errorf("the advice is: %s", advice)
+		}
+	}
+	on(t, s.Alpha, `[ -z "$(docker ps -q)" ]; `+restart)
+	s.Do(t, "start", "db")
 	answersPing(t, s)
 }
 

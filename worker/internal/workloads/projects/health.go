@@ -66,7 +66,7 @@ func (s service) problem() reason.Reason {
 	case s.Runs(), s.State == "restarting", s.isDone(), s.record.Stopping != "":
 	case member == "" && s.ended.IsBlocked(): // it may run on another host
 	case s.ended.StartError != "" && !strings.Contains(s.ended.StartError, "hostname: is a directory"): // else drover has blocked it
-		how, fix = "has failed to start: "+s.ended.StartError, "fix that"
+		how, fix = "has failed to start: "+s.ended.StartError, cmp.Or(workload.TakenPortAdvice(s.ended.StartError, "that host"), "fix that")
 	case s.record.End.Failed(): // the workload has that problem already
 	case s.State == "exited" && !s.ended.StoppedByUser:
 		how = fmt.Sprint("has ended with exit code ", s.ended.ExitCode)

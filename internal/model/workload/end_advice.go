@@ -1,0 +1,43 @@
+package workload
+
+import (
+	"cmp"
+	"regexp"
+)
+
+// WhereOutputIs returns the advice that shows what a workload on that host has written.
+func (s Spec) WhereOutputIs(host string) string {
+	switch manager, container := s.Container(); {
+	case s.Traits().OwnOutput:
+		return "drover logs " + s.Name + " shows its output"
+	case manager == Kube:
+		return "`kubectl logs POD` shows its output"
+	case container != "":
+		return "`" + manager + " logs " + container + "` on " + host + " shows its output"
+	case s.Find.Unit != "":
+		return "`journalctl -u " + s.Find.Unit + "` on " + host + " shows its output"
+	}
+	return "see the logs of " + host
+}
+
+// WhereCauseIs returns the advice that leads to the cause of a workload's end on that host. end may be nil.
+func (s Spec) WhereCauseIs(end *End, host string) string {
+	if !end.Failed() {
+		return s.WhereOutputIs(host)
+	}
+	return cmp.Or(TakenPortAdvice(end.Detail, host), s.WhereOutputIs(host))
+}
+
+var takenPort = regexp.MustCompile(`:(\d+) failed: port is already allocated`)
+
+// TakenPortAdvice returns the advice for a container that docker cannot start because a port is taken, and "" for any
+// other error. A dockerd that dies while it starts a container keeps that container's ports throughout its next run:
+// https://github.com/moby/libnetwork/issues/1790.
+func TakenPortAdvice(startError, host string) string {
+	port := takenPort.FindStringSubmatch(startError)
+	if port == nil {
+		return ""
+	}
+	return "`docker ps` on " + host + " shows which container has port " + port[1] + "; if none has, dockerd has kept it since a crash, " +
+		"and `systemctl restart docker` frees it, which may stop that host's other containers"
+}
