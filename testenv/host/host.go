@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -236,7 +237,22 @@ func (h *Host) Kill(ctx context.Context) error {
 }
 
 // Pause freezes every process of the host until Resume: to the others it looks like a host that hangs.
-func (h *Host) Pause(ctx context.Context) error { return h.cgroup.freeze(ctx, true) }
+//
+// A system call that waits for a page from a frozen filler never freezes. So if the freeze takes long, the host runs for
+// another moment, and the next attempt has twice the time.
+func (h *Host) Pause(ctx context.Context) error {
+	for limit := time.Second; ; limit *= 2 {
+		attempt, cancel := context.WithTimeout(ctx, limit)
+		err := h.cgroup.freeze(attempt, true)
+		cancel()
+		if errs.KindOf(err) != errs.Timeout || ctx.Err() != nil || limit > time.Minute {
+			return err
+		}
+		if err := errors.Join(h.Resume(ctx), pauseFor(ctx, limit/10)); err != nil {
+			return err
+		}
+	}
+}
 
 // Resume ends a Pause.
 func (h *Host) Resume(ctx context.Context) error { return h.cgroup.freeze(ctx, false) }

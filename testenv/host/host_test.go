@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/testenv/host"
@@ -122,6 +125,22 @@ func TestPausedHostHangsAndGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	hosttest.Eventually(t, "the ticker goes on", func() bool { return len(ticks.Log()) > len(atPause) })
+}
+
+// A system call that waits for a page from a filler does not freeze, and a pause freezes that filler too.
+func TestAHostIsPausedWhileOneOfItsProcessesWaitsForAPage(t *testing.T) {
+	alpha := hosttest.Bed(t, "alpha").Hosts()[0]
+	filler := hosttest.Start(t, alpha, "filler", "perl", "-e", fmt.Sprintf(`$| = 1; pipe(R, W);
+		open(U, "+<&=", syscall(%d, 0)) or die $!; $page = syscall(%d, 0, 4096, 3, 0x22, -1, 0);
+		ioctl(U, 0xc018aa3f, $api = pack("Q3", 0xaa)) and ioctl(U, 0xc020aa00, $register = pack("Q4", $page, 4096, 1)) or die $!;
+		if (!fork) { sysread(U, $fault, 32); print "it waits\n"; sleep 1; exit }
+		close U; syscall(%d, fileno(W), $page, 1); sleep`, unix.SYS_USERFAULTFD, unix.SYS_MMAP, unix.SYS_WRITE))
+	hosttest.Eventually(t, "a write waits for its page", func() bool { return strings.Contains(filler.Log(), "it waits") })
+	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
+	defer cancel()
+	if err := alpha.Pause(ctx); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestKilledHostKeepsItsDiskAndLosesItsMemory(t *testing.T) {
