@@ -92,7 +92,7 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 // started returns err, or else an error if the tree that an order was to start has failed.
 func started(w api.Workload, err error) error {
 	if end := w.Status.End; err == nil && end.Failed() {
-		return errs.New(errs.Failed, "%s %s on %s", w.Name, end, w.Owner).WithNext("%s", w.Spec.WhereCauseIs(end, w.Owner))
+		return errs.New(errs.Failed, "%s %s on %s", w.Name, end, w.Owner).WithNext("%s", workload.WhereCauseIs(w.Spec, end, w.Owner))
 	}
 	return err
 }

@@ -47,7 +47,7 @@ func downOf(w api.Workload, lasted time.Duration) (_ maintain.Down, is bool) {
 	down := func(failed bool, command, format string, args ...any) (maintain.Down, bool) {
 		return maintain.Down{Failed: failed, Why: reason.New(reason.WaitsForRestart, format, args...).WithCommand("%s", command)}, true
 	}
-	show, output := "drover show "+w.Name+" says why", w.Spec.WhereCauseIs(w.Status.End, w.Owner)
+	show, output := "drover show "+w.Name+" says why", workload.WhereCauseIs(w.Spec, w.Status.End, w.Owner)
 	switch st := w.Status; {
 	case st.State == workload.Exited && st.End.Restarts():
 		return down(false, output, "%s %s, and is being started again", w.Name, st.End)

@@ -49,7 +49,7 @@ func startsAfresh(p api.Point, final migration.FinalState) bool {
 func failedStart(w api.Workload) error {
 	if end := w.Status.End; end != nil && end.Failed() {
 		return errs.New(errs.Failed, "%s has its files back on %s, but did not start: %s", w.Name, w.Owner, end).
-			WithNext("%s; then: drover start %s", w.Spec.WhereCauseIs(end, w.Owner), w.Name)
+			WithNext("%s; then: drover start %s", workload.WhereCauseIs(w.Spec, end, w.Owner), w.Name)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 		return whyExitedUnderOlder(w, st, pointed)
 	}
 	why := reason.New(reason.WorkloadExited, "%s %s on %s", w.Name, end, w.Owner).
-		WithCommand("%s; drover start %s starts it again from its files", w.Spec.WhereCauseIs(end, w.Owner), w.Name)
+		WithCommand("%s; drover start %s starts it again from its files", workload.WhereCauseIs(w.Spec, end, w.Owner), w.Name)
 	switch why.Since = end.At; {
 	case end.IsCarried():
 		return why.WithCommand("%s", StartCarried(w))
@@ -33,7 +33,7 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 			why.Code = reason.WorkloadRestarted
 		}
 		why.Text += ", and is being started again"
-		return why.WithCommand("%s; drover stop %s leaves it stopped", w.Spec.WhereCauseIs(end, w.Owner), w.Name)
+		return why.WithCommand("%s; drover stop %s leaves it stopped", workload.WhereCauseIs(w.Spec, end, w.Owner), w.Name)
 	case end.Cause != workload.Finished && end.Cause != workload.StoppedBy:
 		why.Code = reason.WorkloadCrashed
 	}

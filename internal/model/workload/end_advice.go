@@ -21,7 +21,7 @@ func (s Spec) WhereOutputIs(host string) string {
 }
 
 // WhereCauseIs returns the advice that leads to the cause of a workload's end on that host. end may be nil.
-func (s Spec) WhereCauseIs(end *End, host string) string {
+func WhereCauseIs(s Spec, end *End, host string) string {
 	if !end.Failed() {
 		return s.WhereOutputIs(host)
 	}
