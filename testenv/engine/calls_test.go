@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -343,12 +344,20 @@ func (w *waiting) signalLate(context.Context) error {
 	return nil
 }
 
+// rightShareHidden reports whether at least half of the waiters are hidden on x86-64. Elsewhere CRIU must get them all.
+func rightShareHidden(hidden, waiters int) bool {
+	if runtime.GOARCH != "amd64" {
+		return hidden == 0
+	}
+	return hidden >= waiters/2
+}
+
 // dumpHiding is dump for a lazy one that hides plain tasks from CRIU.
 func (w *waiting) dumpHiding(req engine.DumpRequest, held func()) engine.Hold {
 	req.Lazy, req.Options.CarryTasks = true, true
 	pending := len(w.pending(""))
 	h := w.dump(req, held)
-	if threads, forks, err := image.CountClones(w.images.Name()); err != nil || threads+forks < pending/2 {
+	if threads, forks, err := image.CountClones(w.images.Name()); err != nil || !rightShareHidden(threads+forks, pending) {
 		w.Errorf("%d threads and %d forks are hidden, of %d waiters: %v", threads, forks, pending, err)
 	}
 	return h
@@ -361,7 +370,7 @@ func (w *waiting) clone(req engine.DumpRequest) engine.Hold {
 	w.finish(h)
 	w.awaitEnd()
 	h = restoreClones(w.T, w.e, w.tree, w.images, memory)
-	if parked := len(clonesIn(w.pids())); parked < len(w.waiters)/2 {
+	if parked := len(clonesIn(w.pids())); !rightShareHidden(parked, len(w.waiters)) {
 		w.Errorf("%d tasks are clones, of %d waiters", parked, len(w.waiters))
 	}
 	return h
