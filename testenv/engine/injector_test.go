@@ -22,6 +22,7 @@ import (
 	"drover/engine"
 	"drover/engine/track"
 	"drover/engine/track/inject"
+	"drover/internal/linux/proc"
 	"drover/internal/testseed"
 )
 
@@ -213,7 +214,11 @@ func TestAnInjectionIsSeenThroughWhenNobodyWaitsForIt(t *testing.T) {
 		for _, signal := range []unix.Signal{0, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT} {
 			a := startAsker(t, []int{v.tree.Pid})
 			v.freeze(t, true)
-			eventually(t, "a thread is about to make the call", func() bool { return v.blocked(t) == injectedMask })
+			eventually(t, "a thread is about to make the call", func() bool {
+				// A thread that has made the call before the freeze has the same mask, but is stopped for its tracer.
+				p, err := proc.Stat(v.tree.Pid)
+				return err == nil && p.State == "S" && v.blocked(t) == injectedMask
+			})
 			if signal != 0 {
 				must(t, unix.Kill(a.injectors[0], signal))
 			}
