@@ -57,10 +57,11 @@ func (a *app) cmdStop() *cobra.Command {
 			}
 			return a.showSet(ctx, c, set.Name)
 		}
-		if _, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound {
+		if w, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound {
 			return err
+		} else if w.Migration == "" { // otherwise the coordinator refuses
+			a.Say("stopping %s", name)
 		}
-		a.Say("stopping %s", name)
 		w, err := c.Stop(ctx, name, signal, grace)
 		if err != nil {
 			return err
