@@ -132,9 +132,16 @@ func (m mishaps) startsOnFiles() {
 	was := m.runs(0, 2)
 
 	m.stored(begun)
-	m.everywhere("rm " + needed)
-	m.strike(m, m.Member(m, was.Owner), false)
-	m.repair(m, m.Member(m, was.Owner), false)
+	owner := m.Member(m, was.Owner)
+	for _, w := range m.Workers {
+		if w != owner { // a point that is still due would carry the deleted file, and could be restored
+			m.on(w.Name, "rm "+needed)
+		}
+	}
+	m.strike(m, owner, false)
+	fixture.Check(m, owner.Boot(m.Context()))
+	m.on(owner.Name, "rm "+needed)
+	fixture.Check(m, owner.Restart(m.Context()))
 	if r := m.runs(was.Epoch+1, 3).Recovery; !r.FilesOnly {
 		m.Errorf("the failover is %+v", r)
 	}
