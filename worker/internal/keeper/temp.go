@@ -2,6 +2,7 @@ package keeper
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -20,7 +21,7 @@ import (
 var tempRoot = regexp.MustCompile(`/tmp/\.criu\.mntns\.[A-Za-z0-9]{6}`)
 
 // sweepTemp removes the empty directory that an unfinished restore leaves in /tmp. The log distinguishes it from those
-// of other restores. If CRIU was killed before logging it, sweepUnnamed is used.
+// of other restores. If CRIU has not logged it, sweepUnnamed is used.
 func sweepTemp(images *os.File, log *slog.Logger) {
 	dir := namedTemp(images)
 	if dir == "" {
@@ -69,15 +70,18 @@ func sweepUnnamed(tmp, proc string, works func() ([]int, error), log *slog.Logge
 	}
 }
 
-// criuLives reports whether any process is named criu. That includes CRIU's children that are not yet restored.
+// criuLives reports whether a living process is named criu. That includes CRIU's children that are not yet restored.
 func criuLives(proc string) bool {
 	names, err := filepath.Glob(proc + "/[0-9]*/comm")
 	if err != nil {
 		return true
 	}
 	return slices.ContainsFunc(names, func(name string) bool {
-		b, err := os.ReadFile(name)
-		return err == nil && string(b) == "criu\n"
+		if b, err := os.ReadFile(name); err != nil || string(b) != "criu\n" {
+			return false
+		}
+		_, err := os.Readlink(filepath.Join(filepath.Dir(name), "exe"))
+		return !errors.Is(err, os.ErrNotExist) // a killed one keeps its name until it is reaped
 	})
 }
 

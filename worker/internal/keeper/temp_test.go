@@ -46,7 +46,9 @@ func TestWhatNoLogNamesGoesOnceNoCRIUCanNeedIt(t *testing.T) {
 	}
 
 	runs("1", "init")
+	runs("6", "criu") // a zombie has a name and no program
 	runs("7", "criu")
+	program("7", odd)
 	sweep()
 	if !there(".criu.mntns.aB3xY9") {
 		t.Error("a CRIU that runs has lost its directory")
