@@ -144,6 +144,7 @@ type fakeWorker struct {
 	sessions   map[migration.ID]*fakeSession
 	trees      map[string]*fakeTree
 	findings   []workerapi.Finding            // of Judge
+	against    map[string][]workerapi.Finding // of Judge, for single workloads; each takes judgeFor more
 	found      []workerapi.FoundVolume        // for every tree
 	carries    int64                          // bytes of volumes, of each tree
 	objects    []workerapi.Finding            // of its look at each tree
@@ -380,9 +381,9 @@ func (h *fakeWorker) Inspect(_ context.Context, name string) (workerapi.Inventor
 	})
 }
 
-func (h *fakeWorker) Judge(context.Context, workerapi.Inventory) ([]workerapi.Finding, error) {
-	time.Sleep(h.judgeFor) //nolint:forbidigo // a bubble's time
-	return call(h, "Judge", func() ([]workerapi.Finding, error) { return h.findings, nil })
+func (h *fakeWorker) Judge(_ context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error) {
+	time.Sleep(h.judgeFor * time.Duration(1+len(h.against[inv.Workload]))) //nolint:forbidigo // a bubble's time
+	return call(h, "Judge", func() ([]workerapi.Finding, error) { return slices.Concat(h.findings, h.against[inv.Workload]), nil })
 }
 
 func (h *fakeWorker) SetBandwidth(_ context.Context, id migration.ID, n int64) error {

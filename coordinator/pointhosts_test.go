@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/internal/protection"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
@@ -47,6 +48,32 @@ func TestOnlyHostsThatCouldRestoreAWorkloadKeepItsPoints(t *testing.T) {
 		if took := time.Since(fixed); took > 4*protection.RefusalHolds {
 			t.Errorf("the doctor was asked again after %s", took)
 		}
+	})
+}
+
+// The doctor is so slow that its objection has expired when the members get their orders.
+func TestNoMemberSendsPointsToAHostThatCouldNotRestoreAnother(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta, gamma := c.addHost("beta"), c.addHost("gamma")
+		beta.against = map[string][]workerapi.Finding{"redis": differs("beta")}
+		beta.judgeFor, gamma.judgeFor = time.Second, protection.RefusalHolds*3/5
+		members := []string{"db", "redis"}
+		for _, name := range members {
+			c.run(name, "alpha")
+		}
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Workloads: members, Set: map[string]string{api.SetLabel: "site"}}))(t)
+		p := everyMinute()
+		p.With = []string{"db"}
+		must(c.any().Protect(t.Context(), "redis", p))(t)
+		c.waitFor("both have points on gamma", func() bool {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			if len(beta.points.kept) > 0 {
+				t.Fatalf("beta has got points: %v", beta.points.kept)
+			}
+			return len(gamma.points.kept) == len(members)
+		})
 	})
 }
 

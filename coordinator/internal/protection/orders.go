@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
@@ -99,6 +101,7 @@ type protections struct {
 	due      []candidate
 	// opinions holds the doctor's results for the candidate point hosts.
 	opinions map[candidate]opinion
+	asking   singleflight.Group // by candidate: the members of a set ask about each other
 }
 
 // reasons returns the problems of a workload's protection.

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -196,7 +197,31 @@ func (pr *Protector) cannotRestore(ctx context.Context, a protect.Action) bool {
 		pr.node.Log.Info("it is not known whether hosts could restore a workload from its points", "workload", w.Name, "hosts",
 			fresh, "error", err)
 	}
-	return refused
+	return refused || len(fresh) > 0 && pr.refusedForOthers(ctx, w, fresh)
+}
+
+// refusedForOthers asks the doctor about the workloads that share w's protection. It reports whether w must give up
+// one of the hosts for their sake.
+func (pr *Protector) refusedForOthers(ctx context.Context, w record.Workload, hosts []string) bool {
+	if w.Protection == nil {
+		return false
+	}
+	for _, name := range w.Protection.With {
+		other, err := pr.node.Workload(name)
+		if err != nil || other.Protection == nil || other.Life != record.Started || other.Owner != w.Owner || other.Migration != "" {
+			continue
+		}
+		_, _ = pr.examinePointHosts(ctx, other, hosts) // its own order logs a failure
+		view := pr.View(time.Now())
+		chosen, _ := view.PointHosts(w)
+		for _, host := range hosts {
+			_, refused := view.Refused[name][host]
+			if refused && !slices.ContainsFunc(chosen, func(h protect.Host) bool { return h.Name == host }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // examinePointHosts asks the doctor about the hosts that have no recent result. refused is true if it refuses one of
@@ -204,31 +229,40 @@ func (pr *Protector) cannotRestore(ctx context.Context, a protect.Action) bool {
 func (pr *Protector) examinePointHosts(
 	ctx context.Context, w record.Workload, hosts []string,
 ) (refused bool, err error) {
-	p := &pr.protections
 	for _, host := range hosts {
 		of := candidate{w.Name, host, w.Epoch}
-		p.mu.Lock()
-		before := p.opinions[of]
-		p.mu.Unlock()
-		if time.Now().Before(before.until) {
-			continue
-		}
-		machine := pr.machine(host)
-		refusal, err := pr.examinePointHost(ctx, w, host)
+		refuses, err, _ := pr.protections.asking.Do(fmt.Sprint(of), func() (any, error) { return pr.renewOpinion(ctx, w, of) })
 		if err != nil {
 			return refused, err
 		}
-		refused = refused || refusal != (protect.Refusal{})
-		p.mu.Lock()
-		if p.opinions == nil {
-			p.opinions = map[candidate]opinion{}
-		}
-		now := before.next(refusal, time.Now())
-		now.of = machine
-		p.opinions[of] = now
-		p.mu.Unlock()
+		refused = refused || refuses.(bool)
 	}
 	return refused, nil
+}
+
+// renewOpinion asks the doctor about a candidate unless it has a recent result, and reports a new refusal.
+func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of candidate) (refused bool, err error) {
+	p := &pr.protections
+	p.mu.Lock()
+	before := p.opinions[of]
+	p.mu.Unlock()
+	if time.Now().Before(before.until) {
+		return false, nil
+	}
+	machine := pr.machine(of.host)
+	refusal, err := pr.examinePointHost(ctx, w, of.host)
+	if err != nil {
+		return false, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.opinions == nil {
+		p.opinions = map[candidate]opinion{}
+	}
+	now := before.next(refusal, time.Now())
+	now.of = machine
+	p.opinions[of] = now
+	return refusal != (protect.Refusal{}), nil
 }
 
 // examinePointHost returns the doctor's objection to restoring a workload on a host. The checks are those of a move.
