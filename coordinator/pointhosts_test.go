@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -94,5 +95,21 @@ func TestConnectionsSpeakAgainstNoPointHost(t *testing.T) {
 		c.addHost("beta").findings = []workerapi.Finding{{Check: "tcp", Host: "alpha", Verdict: workerapi.NoGo}}
 		c.run("redis", "alpha")
 		c.protect(everyMinute())
+	})
+}
+
+func TestASlowDoctorGetsPastSeveralHostsThatItRefuses(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		for _, name := range []string{"beta", "delta"} {
+			h := c.addHost(name)
+			h.findings, h.judgeFor = differs(name), protection.RefusalHolds+time.Second
+		}
+		gamma := c.addHost("gamma")
+		c.run("redis", "alpha")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		must(c.any().Protect(ctx, "redis", everyMinute()))(t)
+		c.waitFor("gamma has points", func() bool { return len(gamma.redisPoints()) > 0 })
 	})
 }

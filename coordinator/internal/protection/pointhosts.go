@@ -240,6 +240,30 @@ func (pr *Protector) examinePointHosts(
 	return refused, nil
 }
 
+// prolongRefusals returns a function that adds the time since this call to the current refusals of w and of those that
+// share its protection. Otherwise each could expire while the next host is checked, and the search would never end.
+func (p *protections) prolongRefusals(w record.Workload) func() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	begun, current := time.Now(), map[candidate]opinion{}
+	for of, o := range p.opinions {
+		ours := of.workload == w.Name || w.Protection != nil && slices.Contains(w.Protection.With, of.workload)
+		if ours && o.refusal != (protect.Refusal{}) && begun.Before(o.until) {
+			current[of] = o
+		}
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		for of, o := range current {
+			if now, known := p.opinions[of]; !known || now.until.Equal(o.until) {
+				o.until = o.until.Add(time.Since(begun))
+				p.opinions[of] = o
+			}
+		}
+	}
+}
+
 // renewOpinion asks the doctor about a candidate unless it has a recent result, and reports a new refusal.
 func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of candidate) (refused bool, err error) {
 	p := &pr.protections
@@ -249,6 +273,7 @@ func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of can
 	if time.Now().Before(before.until) {
 		return false, nil
 	}
+	defer p.prolongRefusals(w)()
 	machine := pr.machine(of.host)
 	refusal, err := pr.examinePointHost(ctx, w, of.host)
 	if err != nil {
