@@ -197,21 +197,23 @@ func (pr *Protector) cannotRestore(ctx context.Context, a protect.Action) bool {
 		pr.node.Log.Info("it is not known whether hosts could restore a workload from its points", "workload", w.Name, "hosts",
 			fresh, "error", err)
 	}
-	return refused || len(fresh) > 0 && pr.refusedForOthers(ctx, w, fresh)
+	return refused || len(fresh) > 0 && pr.refusedForAny(ctx, w, fresh)
 }
 
-// refusedForOthers asks the doctor about the workloads that share w's protection. It reports whether w must give up
-// one of the hosts for their sake.
-func (pr *Protector) refusedForOthers(ctx context.Context, w record.Workload, hosts []string) bool {
+// refusedForAny asks the doctor about w and the workloads that share its protection. It reports whether w must give up
+// one of the hosts, also for a refusal that another caller has got since they were chosen.
+func (pr *Protector) refusedForAny(ctx context.Context, w record.Workload, hosts []string) bool {
 	if w.Protection == nil {
 		return false
 	}
-	for _, name := range w.Protection.With {
+	for _, name := range append([]string{w.Name}, w.Protection.With...) {
 		other, err := pr.node.Workload(name)
 		if err != nil || other.Protection == nil || other.Life != record.Started || other.Owner != w.Owner || other.Migration != "" {
 			continue
 		}
-		_, _ = pr.examinePointHosts(ctx, other, hosts) // its own order logs a failure
+		if name != w.Name { // the caller has asked about w
+			_, _ = pr.examinePointHosts(ctx, other, hosts) // its own order logs a failure
+		}
 		view := pr.View(time.Now())
 		chosen, _ := view.PointHosts(w)
 		for _, host := range hosts {
