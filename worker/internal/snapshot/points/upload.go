@@ -26,6 +26,7 @@ type uploader struct {
 	staged  workerapi.Point     // the point last chosen for copying; it is kept, so that the next costs only its changes
 	first   workerapi.Point     // the first point since the order or the key changed; earlier ones are not staged
 	wrapped recoverykey.Wrapped // the workload's key, encrypted for the recovery key, from the last offer
+	dropped targetLock          // a lock that was left when its note was removed with the points
 	stop    context.CancelFunc
 	ended   chan struct{} // closed when the last task has ended; nil before the first
 	wake    chan struct{}
@@ -69,18 +70,31 @@ func (u *uploader) orderLocked(order *workerapi.Offsite) {
 		u.stop()
 	}
 	u.order, u.staged, u.stop, u.k.asked = order, workerapi.Point{}, nil, workerapi.Point{}
-	if order == nil || u.s.ctx.Err() != nil {
+	if order == nil {
+		return
+	}
+	if u.dropped.target != order.Target { // no host writes there any more
+		u.dropped = targetLock{}
+	}
+	wake := make(chan struct{}, 1)
+	u.wake = wake
+	u.startLocked(func(ctx context.Context) { u.uploadAll(ctx, *order, wake) })
+}
+
+// startLocked starts a task, which runs once the one before it has ended.
+func (u *uploader) startLocked(task func(context.Context)) {
+	if u.s.ctx.Err() != nil {
 		return
 	}
 	ctx, stop := context.WithCancel(u.s.ctx)
-	before, ended, wake := u.ended, make(chan struct{}), make(chan struct{}, 1)
-	u.stop, u.ended, u.wake = stop, ended, wake
+	before, ended := u.ended, make(chan struct{})
+	u.stop, u.ended = stop, ended
 	u.s.tasks.Go(func() {
 		defer close(ended)
 		if before != nil {
 			<-before
 		}
-		u.uploadAll(ctx, *order, wake)
+		task(ctx)
 	})
 }
 
@@ -94,13 +108,15 @@ func (h *history) shutDown(ctx context.Context) (done func(), err error) {
 	if ended != nil {
 		<-ended
 	}
-	if done, err = h.write(ctx); err != nil {
-		return nil, err
-	}
+	done, err = h.write(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h.fed, h.notes = false, historyNotes{}
-	return done, nil
+	if err == nil {
+		h.k.uploader.dropped = h.k.uploader.leftLockLocked()
+		h.fed, h.notes = false, historyNotes{}
+	}
+	h.k.uploader.cleanUpLocked()
+	return done, err
 }
 
 // stage hands a point that has been saved to the uploader, or notes why it could not be saved.

@@ -18,9 +18,12 @@ import (
 // lastUnlockRetry is the longest pause between two tries to remove a lock.
 const lastUnlockRetry = 10 * time.Second
 
+// targetLock says where and under which name this host may have a lock. It is zero for none.
+type targetLock struct{ target, holder string }
+
 // lock is Repository.Lock for the target, with a note of the lock for as long as it may be there.
 func (u *uploading) lock(ctx context.Context, holder string) (context.Context, func(), error) {
-	if _, left := u.k.uploader.leftLock(); left != holder { // the key has changed
+	if u.k.uploader.leftLock().holder != holder { // the key has changed
 		u.k.uploader.removeLeftLock(ctx)
 	}
 	u.note(func(n *historyNotes) { n.Lock = cmp.Or(n.Lock, holder) })
@@ -40,11 +43,17 @@ func (u *uploading) lock(ctx context.Context, holder string) (context.Context, f
 	}, nil
 }
 
-// leftLock returns where and under which name this host may have a lock. holder is "" if it has none.
-func (u *uploader) leftLock() (target, holder string) {
+func (u *uploader) leftLock() targetLock {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	return u.k.history.notes.Offsite.Target, u.k.history.notes.Lock
+	return u.leftLockLocked()
+}
+
+func (u *uploader) leftLockLocked() targetLock {
+	if n := u.k.history.notes; n.Offsite.Target != "" && n.Lock != "" {
+		return targetLock{n.Offsite.Target, n.Lock}
+	}
+	return u.dropped
 }
 
 func (u *uploader) forgetLock(holder string) {
@@ -52,20 +61,23 @@ func (u *uploader) forgetLock(holder string) {
 		if n.Lock == holder {
 			n.Lock = ""
 		}
+		if u.dropped.holder == holder {
+			u.dropped = targetLock{}
+		}
 	})
 }
 
 // removeLeftLock tries once to remove a lock that this host has left, and reports whether none is left.
 func (u *uploader) removeLeftLock(ctx context.Context) bool {
-	target, holder := u.leftLock()
-	if target == "" || holder == "" {
+	left := u.leftLock()
+	if left == (targetLock{}) {
 		return true
 	}
-	store, err := objects.Open(target, filepath.Base(u.k.dir), u.s.Credentials)
-	if err != nil || repository.Open(store).RemoveLock(ctx, holder) != nil {
+	store, err := objects.Open(left.target, filepath.Base(u.k.dir), u.s.Credentials)
+	if err != nil || repository.Open(store).RemoveLock(ctx, left.holder) != nil {
 		return false
 	}
-	u.forgetLock(holder)
+	u.forgetLock(left.holder)
 	return true
 }
 
@@ -79,16 +91,14 @@ func (u *uploader) keepRemovingLock(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// cleanUpLocked starts a task that removes the lock of an earlier worker, unless the uploader has had a task since.
+// cleanUpLocked starts a task that removes a lock which is left, unless the uploader has a task.
 func (u *uploader) cleanUpLocked() {
-	if u.ended != nil || u.k.history.notes.Lock == "" || u.s.ctx.Err() != nil {
+	if u.stop != nil || u.leftLockLocked() == (targetLock{}) {
 		return
 	}
-	ctx, stop := context.WithCancel(u.s.ctx)
-	ended := make(chan struct{})
-	u.stop, u.ended = stop, ended
-	u.s.tasks.Go(func() {
-		defer close(ended)
-		u.keepRemovingLock(ctx, nil)
+	u.startLocked(func(ctx context.Context) {
+		if u.keepRemovingLock(ctx, nil); u.s.ctx.Err() != nil { // the next worker may have no note of it
+			u.removeLeftLock(ctx)
+		}
 	})
 }
