@@ -1,6 +1,7 @@
 package year
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -152,10 +153,13 @@ func (w *world) create(d definition, host string, old bool) bool {
 }
 
 // withAddresses adds to a command that adopts all services the addresses that the operator knows them to have.
-// One that is in the network is adopted by itself first.
+// One that is in the network is adopted by itself first. It returns nil if one might be adopted without its address.
 func (w *world) withAddresses(adoptAll []string) []string {
 	var found []api.Service
-	w.ask(&found, append(slices.Clone(adoptAll), "--dry-run")...)
+	if json.Unmarshal([]byte(w.typeIn(attention, append(slices.Clone(adoptAll), "--dry-run", "--json")...).out), &found) != nil {
+		w.trace.note("no answer says what would be adopted")
+		return nil
+	}
 	var list []string
 	for _, d := range definitions {
 		if d.address == "" || !slices.ContainsFunc(found, func(s api.Service) bool { return s.Spec != nil && s.Spec.Name == d.name }) {
@@ -164,7 +168,7 @@ func (w *world) withAddresses(adoptAll []string) []string {
 		if !w.inNetwork(d) {
 			list = append(list, d.name+"="+d.address+"/24")
 		} else if i := slices.Index(adoptAll, "--host"); i < 0 || !w.do(w.declaration(d, adoptAll[i+1], false)...).ok() {
-			return nil // it would be adopted without its address
+			return nil
 		}
 	}
 	if list == nil {
