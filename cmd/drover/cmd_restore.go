@@ -16,7 +16,7 @@ var pageRestore = page{
 	short: "restore a service from a checkpoint directory",
 	long: `Restores a service from a directory written by drover checkpoint. No service of that name may be alive. The checkpoint is refused if it fails its digests, is foreign, or is owned or writable by a user other than root. A refused restore leaves the service's owner unchanged.
 
-Volumes and output return to their state at the checkpoint. Their current contents are set aside first, and put back if the restore fails. drover show host/NAME lists the set-aside directories; remove them when you no longer need them. drover rm removes set-aside output.
+Volumes and output return to their state at the checkpoint. Their current contents are set aside first, and put back if the restore fails. drover show host/NAME lists the set-aside directories; remove them when you no longer need them. drover rm removes set-aside output. Once the service runs, ctrl-C no longer undoes the restore.
 
 A volume that another service uses is refused. :shared volumes and files outside volumes are not restored, and a checkpoint of format 1 contains no files.
 

@@ -39,6 +39,19 @@ func Until(ctx context.Context, pause time.Duration, done func() bool) bool {
 	return true
 }
 
+// WithGrace returns a context that ends d after ctx does. It is for work that is better finished than undone.
+func WithGrace(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		Sleep(longer, d)
+		cancel()
+	})
+	return longer, func() {
+		stop()
+		cancel()
+	}
+}
+
 // Backoff returns the pause that follows last: twice as long, at least first and at most longest. Before the first
 // pause, last is 0.
 func Backoff(last, first, longest time.Duration) time.Duration {

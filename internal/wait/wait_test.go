@@ -18,6 +18,11 @@ func TestAWaitEndsWithItsTimeItsConditionOrItsContext(t *testing.T) {
 			return Until(ctx, time.Second, func() bool { looks--; return looks == 0 })
 		}
 	}
+	withGrace := func(ctx context.Context) bool {
+		ctx, cancel := WithGrace(ctx, time.Minute)
+		defer cancel()
+		return Sleep(ctx, time.Hour)
+	}
 	for name, c := range map[string]struct {
 		wait func(context.Context) bool
 		ok   bool
@@ -26,6 +31,7 @@ func TestAWaitEndsWithItsTimeItsConditionOrItsContext(t *testing.T) {
 		"a short sleep":             {sleep(time.Second), true, time.Second},
 		"a sleep into the past":     {sleep(-time.Second), true, 0},
 		"a long sleep":              {sleep(time.Hour), false, limit},
+		"a sleep with grace":        {withGrace, false, limit + time.Minute},
 		"a condition that holds":    {poll(1), true, 0},
 		"one that holds later":      {poll(4), true, 3 * time.Second},
 		"one that holds too late":   {poll(100), false, limit},

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	drover "drover/client"
@@ -46,8 +47,22 @@ func (w *world) restore(args []string) {
 	}
 	saved := time.Now()
 	w.look()
-	w.doAndObey(attention, "restore", args[0], "--dir", dir, "--host", w.record.workload(args[0]).Owner)
-	w.record.gaveUp(dir, rollback{workload: args[0], kind: "the restore of a checkpoint", from: saved, to: time.Now()})
+	owner := w.record.workload(args[0]).Owner
+	restore := func(interrupt time.Duration) bool {
+		a := w.doAndObey(interrupt, "restore", args[0], "--dir", dir, "--host", owner)
+		w.record.gaveUp(dir, rollback{workload: args[0], kind: "the restore of a checkpoint", from: saved, to: time.Now()})
+		return a.ok()
+	}
+	if !restore(attention) {
+		w.failedRestores.Store(args[0], restore)
+	}
+}
+
+// repeatRestore repeats a restore that has failed in this round, if a problem in health advises that.
+func (s *settling) repeatRestore(p api.Problem) {
+	if restore, failed := s.failedRestores.Load(p.Name); failed && strings.Contains(p.Command, "repeat a restore") && s.due("restore") {
+		restore.(func(time.Duration) bool)(3 * attention)
+	}
 }
 
 // resolve cuts the power of a move's target in probation, and vouches for that.

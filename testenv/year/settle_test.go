@@ -66,6 +66,7 @@ func (w *world) settle() {
 	s.updateProject()
 	w.bucket.Heal()
 	w.intents.Clear()
+	w.failedRestores.Clear()
 	w.record.settled = time.Now()
 	w.removeScratch()
 	w.measure()
@@ -292,6 +293,7 @@ func (s *settling) followAdvice() (o *obstacle) {
 				s.acceptOwnFiles(p)
 				s.repeatOneShot(p)
 				s.freeKeptPort(p)
+				s.repeatRestore(p)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}

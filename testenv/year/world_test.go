@@ -67,6 +67,8 @@ type world struct {
 	empty      host.Snapshot // the hosts before the first workload
 	background sync.WaitGroup
 	devices    []io.Closer // the disks and the bucket
+
+	failedRestores sync.Map // of this round, by workload: the function that repeats it
 }
 
 // breach is a broken rule.

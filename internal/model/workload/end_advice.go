@@ -25,8 +25,15 @@ func WhereCauseIs(s Spec, end *End, host string) string {
 	if !end.Failed() {
 		return s.WhereOutputIs(host)
 	}
+	if manager, container := s.Container(); container != "" && missingContainer.MatchString(end.Detail) {
+		return "its container is gone: create it anew under its name with " + manager + " on " + host +
+			", or repeat a restore that has failed there"
+	}
 	return cmp.Or(TakenPortAdvice(end.Detail, host), s.WhereOutputIs(host))
 }
+
+// missingContainer matches the failed start of a container that podman or docker does not have.
+var missingContainer = regexp.MustCompile(`(?i)no such container`)
 
 var takenPort = regexp.MustCompile(`:(\d+) failed: port is already allocated`)
 

@@ -8,6 +8,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
@@ -205,6 +206,54 @@ func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
 
 	s.Do(t, "recover", "db", "--files-only")
 	has(s.Alpha, files, strings.Join(strings.Split(want, "\n")[:4], "\n"))
+}
+
+// podmanBehind puts a script before podman. It fails restores while /run/fail exists. While /run/slow exists, it delays
+// the first question about a restored container, and renames that file to /run/asked.
+const podmanBehind = `cat > /usr/local/bin/podman <<'END'
+#!/bin/sh
+case "$*" in
+"container restore"*) [ ! -e /run/fail ] || exit 125;;
+"container inspect"*) if redis-cli ping >/dev/null 2>&1 && mv /run/slow /run/asked 2>/dev/null; then sleep 5; fi;;
+esac
+exec /usr/bin/podman "$@"
+END
+chmod +x /usr/local/bin/podman`
+
+func TestARestoreThatEndsEarlyLeavesAWayBackToTheContainer(t *testing.T) {
+	s := podmanCluster(t, false)
+	const create = "podman run -d --name db --network host -v data:/data" + redisInImage
+	on(t, s.Alpha, create+"\n"+podmanBehind)
+	soon(t, s.Alpha, "redis-cli set kept yes | grep -q OK")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.Do(t, "checkpoint", "db", "--dir", "/srv/db", "--final-state", "dead")
+	restore := []string{"restore", "db", "--host", "alpha", "--dir", "/srv/db"}
+	fail := func() {
+		on(t, s.Alpha, "touch /run/fail")
+		if advice := s.Refuses(t, errs.Failed, []string{"podman"}, restore...).Complaint; !strings.Contains(advice, "/set-aside-by-drover-") {
+			t.Errorf("the advice is: %s", advice)
+		}
+		on(t, s.Alpha, "rm /run/fail")
+		if advice := s.Refuses(t, errs.Failed, []string{"no container"}, "start", "db").Complaint; !strings.Contains(advice, "repeat a restore") {
+			t.Errorf("the advice is: %s", advice)
+		}
+	}
+
+	fail()
+	on(t, s.Alpha, "touch /run/slow")
+	o := openCommand(t, s, restore...)
+	soon(t, s.Alpha, "test -e /run/asked")
+	o.cmd.Process.Signal(os.Interrupt)
+	o.endsWith(t, errs.Failed, "interrupted")
+	s.AwaitState(t, "db", workload.Running)
+	if got := on(t, s.Alpha, "podman exec db redis-cli get kept"); got != "yes" {
+		t.Errorf("the restored container has %q", got)
+	}
+
+	s.Do(t, "stop", "db")
+	fail()
+	on(t, s.Alpha, create)
+	s.AwaitState(t, "db", workload.Running)
 }
 
 // podman removes such a container when it ends. While drover blocks its starts, podman leaves the runtime's record of it.

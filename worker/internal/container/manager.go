@@ -109,5 +109,8 @@ type Restorer interface {
 	Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error)
 }
 
+// DisplacedNote begins the note that names the directory which Restorer.Displace has returned.
+const DisplacedNote = "the writable layer and the log of this host's container are in "
+
 // IsMissing reports whether err says that a manager has no such container, image, network, volume or secret.
 func IsMissing(err error) bool { return err != nil && errs.KindOf(err) == errs.NotFound }

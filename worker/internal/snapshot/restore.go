@@ -5,12 +5,14 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"time"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/driver"
@@ -24,6 +26,10 @@ import (
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/pids"
 )
+
+// finishWithin is how long a cancelled restore goes on once its tree runs. To undo it would take back what the tree
+// has told its clients.
+const finishWithin = 30 * time.Second
 
 // Restoration restores a tree from a checkpoint or a restore point, also for a drill.
 type Restoration struct {
@@ -102,6 +108,11 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := x.keepFiles(r, u); err != nil {
 		return err
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := wait.WithGrace(ctx, finishWithin)
+	defer cancel()
 	if err := CommitVouched(ctx, hold); err != nil {
 		return err
 	}

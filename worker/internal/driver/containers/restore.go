@@ -141,7 +141,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 	for _, id := range old {
 		aside, err := m.Restorer.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
-			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)
+			r.Notes = append(r.Notes, container.DisplacedNote+aside)
 			err = errors.Join(err, h.Asides.Add(r.Spec.Name, c.Store, aside))
 		}
 		if err != nil {

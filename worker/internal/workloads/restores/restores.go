@@ -4,10 +4,12 @@
 package restores
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"drover/engine"
 	"drover/internal/crypto/atrest"
@@ -16,6 +18,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/barrier/joint"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
@@ -149,18 +152,22 @@ func (rs *Restorer) RestoreAs(
 		} else {
 			err = x.Run(ctx, r, u, final)
 		}
-		if err != nil {
+		if notes = r.Notes; err != nil {
 			x.Set.End(err) // before its files go
 			return err
 		}
-		notes, r.Restoring = r.Notes, nil
+		r.Restoring = nil
 		r.Service.MarkReturn()
 		return nil
 	}
 	e.Filling.Store(m.Point && !m.FilesOnly)
 	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
 		e.Filling.Store(false)
-		return workload.Status{}, errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
+		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
+		if old.Listed() && !m.Point { // a recovery has its own advice
+			err = withDisplaced(err, notes)
+		}
+		return workload.Status{}, err
 	}
 	installed.Keep()
 	joint.From(ctx).End(nil)
@@ -168,6 +175,16 @@ func (rs *Restorer) RestoreAs(
 	st := e.Status()
 	st.Notes = slices.Concat(notes, attachedNotes, rs.reconfigured(ctx, m))
 	return st, nil
+}
+
+// withDisplaced adds to the error of a restore that it has removed this host's container, if its notes say so.
+func withDisplaced(err error, notes []string) error {
+	i := slices.IndexFunc(notes, func(note string) bool { return strings.HasPrefix(note, container.DisplacedNote) })
+	if i < 0 {
+		return err
+	}
+	return errs.New(errs.KindOf(err), "%w", err).WithNext("%s; then repeat the restore, or create the container anew, since it was removed: %s",
+		cmp.Or(errs.NextOf(err), "fix that"), notes[i])
 }
 
 // Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
