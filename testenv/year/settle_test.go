@@ -356,6 +356,14 @@ func (s *settling) noneArmed() *obstacle {
 	if what := s.armedElsewhere(); what != "" {
 		return hindered(1, "%s", what)
 	}
+	for _, d := range definitions {
+		if w := s.workloads[d.name]; d.kind == unit && w.Protection != nil && w.Newest != nil {
+			owner, starts := s.machine(w.Owner), false
+			if owner.read(func() { starts = owner.startsAtBoot(d.name + ".service") }); starts {
+				return hindered(1, "a boot of %s would start %s, even if it had been recovered elsewhere", w.Owner, d.name)
+			}
+		}
+	}
 	return nil
 }
 
