@@ -30,6 +30,11 @@ func drawn(workload, events string) string {
 	return yearTest + " -seed 1 -patience 60s -steps 48 -cast " + cast + " -workload " + workload + " -events " + events
 }
 
+// scripted returns a run of a script in testdata, for a fault whose steps a short year seldom draws.
+func scripted(cast, name string) string {
+	return yearTest + " -patience 60s -cast " + cast + " -script ../mutations/testdata/" + name + ".script"
+}
+
 const (
 	wholePoints = "worker/internal/snapshot/capture_whole.go"
 	supervisors = "worker/internal/supervisor/"
@@ -44,8 +49,12 @@ var oldFaults = []breakage{
 		drawn("web", "migrate|stray-start|reboot")},
 	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "ConditionPathExists=%s", "# %s"}, unguarded},
 		drawn("db", "dead-host|label.workload")},
-	{"a shutdown counts as the workload's own end", []edit{{restartEnds, "case e.ShuttingDown.value:", "case false:"}},
-		drawn("box", "reboot|label.workload")},
+	{"a shutdown counts as the workload's own end", []edit{ // in the shutdown, and twice after the boot
+		{restartEnds, "case e.ShuttingDown.value:", "case false:"},
+		{restartBoot, "s.Tree, s.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: e.Now}",
+			"s.Tree, s.End = workload.Exited, &workload.End{Cause: workload.Finished, At: e.Now}"},
+		{restartBoot, "s.Tree == workload.Lost || wasRestarting || s.IsUnit", "s.Tree == workload.Lost"}},
+		scripted("db", "reboots")}, // it is protected, so only drover starts it after a boot
 	{"a service lacks its address after a boot", []edit{
 		{"worker/internal/workloads/follow/next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
 		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
@@ -72,6 +81,6 @@ var oldFaults = []breakage{
 		{"internal/model/workload/restart.go", "c == Crashed || ", ""},
 		{"coordinator/internal/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
 		drawn("job", "crash|label.workload")},
-	{"a drain parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},
-		drawn("web", "stop|drain")},
+	{"a move parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},
+		scripted("web,store", "parted")},
 }
