@@ -60,7 +60,7 @@ var oldFaults = []breakage{
 		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},
-		drawn("job", "package-upgrade|label.workload")},
+		scripted("job", "others-patched")}, // CRIU itself saves a program that was replaced on its own host
 	{"a stored point is never read", []edit{{"worker/internal/snapshot/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
 		drawn("job", "damaged-point|label.workload")},
 	{"ok-to-stop overlooks the only restore points, which a drain leaves behind", []edit{
