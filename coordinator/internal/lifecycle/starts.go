@@ -25,17 +25,6 @@ const (
 	settleLimit = 90 * time.Second
 )
 
-// Starting claims a workload for an order to start, restore or continue its tree. Two concurrent orders would mistake
-// each other's outcome for their own.
-func (l *Lifecycle) Starting(name string) (release func(), err error) {
-	release, free := l.starts.Take(name)
-	if !free {
-		return nil, errs.New(errs.Conflict, "%s is just being started, or its host is being asked whether it was", name).
-			WithNext("drover show %s says what comes of it; then try again", name)
-	}
-	return release, nil
-}
-
 // Give records a workload's new owner, at an epoch at which no older tree can run, and returns the updated workload.
 func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
 	if err := l.mayGive(ctx, name); err != nil {

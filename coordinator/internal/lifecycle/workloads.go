@@ -28,7 +28,9 @@ type Lifecycle struct {
 	fleet  *fleet.Fleet
 	status *status.Status
 
-	starts     base.Claims   // workloads with a start, restore or continue under way, or whose outcome is being checked
+	starts     base.Claims   // see Starting
+	admissions base.Claims   // see Admitting
+	stops      base.Claims   // see stopping
 	revising   base.Claims   // workloads whose hosts are being given newer settings
 	placements chan struct{} // see placing
 }
@@ -152,6 +154,11 @@ func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, 
 
 // Stop ends the tree and records that it has ended.
 func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace time.Duration) (api.Workload, error) {
+	release, err := l.stopping(name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer release()
 	w, host, err := l.owner(name, "stop")
 	if err != nil {
 		return api.Workload{}, err
@@ -177,6 +184,13 @@ func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace tim
 
 // Checkpoint writes an image on the owner's disk.
 func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+	if resolved, _ := final.Resolve(migration.OpSnapshotDump); resolved == migration.Dead {
+		release, err := l.stopping(name)
+		if err != nil {
+			return workerapi.CheckpointReport{}, err
+		}
+		defer release()
+	}
 	w, host, err := l.owner(name, "checkpoint")
 	if err != nil {
 		return workerapi.CheckpointReport{}, err

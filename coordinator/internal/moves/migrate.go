@@ -94,6 +94,11 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 		if err := m.Spec.MayStayStopped(); err != nil && stops {
 			return api.Migration{}, err
 		}
+		release, err := mv.claimUnchanged(m.Workload)
+		if err != nil {
+			return api.Migration{}, err
+		}
+		defer release()
 		options := m.exam.options(req.Options)
 		options.Rank = exam.ranks[m.Name]
 		if m.exam.Inventory.Paused { // its processes are restored as they are, and only continue lets them run
@@ -119,6 +124,18 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 		return api.Migration{}, err
 	}
 	return mv.status.Migration(ctx, first.Migration)
+}
+
+// claimUnchanged claims a workload for its admission. It fails after an update that the doctor may not have seen.
+func (mv *Moves) claimUnchanged(examined record.Workload) (release func(), err error) {
+	if release, err = mv.lifecycle.Admitting(examined.Name); err != nil {
+		return nil, err
+	}
+	if now, err := mv.node.Workload(examined.Name); err == nil && now.Spec.Revision != examined.Spec.Revision {
+		release()
+		return nil, errs.New(errs.Conflict, "%s was updated while its move was checked", examined.Name).WithNext("repeat the command")
+	}
+	return release, nil
 }
 
 // newMigrationID returns the workload's name, for readability, with a random suffix that makes it unique.

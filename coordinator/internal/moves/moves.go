@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/drive"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/lifecycle"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
@@ -18,10 +19,11 @@ import (
 
 // Moves is a leader's migrations.
 type Moves struct {
-	node    *base.Node
-	members *members.Members
-	fleet   *fleet.Fleet
-	status  *status.Status
+	node      *base.Node
+	members   *members.Members
+	fleet     *fleet.Fleet
+	status    *status.Status
+	lifecycle *lifecycle.Lifecycle
 
 	// Projects is set before the first call.
 	Projects Projects
@@ -33,8 +35,8 @@ type Moves struct {
 }
 
 // New returns the Moves for a new leadership term.
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status) *Moves {
-	mv := &Moves{node: n, members: mb, fleet: f, status: v, Projects: noProjects{}}
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle) *Moves {
+	mv := &Moves{node: n, members: mb, fleet: f, status: v, lifecycle: l, Projects: noProjects{}}
 	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, driveHosts{f}, n.Self(), n.Log)
 	return mv
 }
