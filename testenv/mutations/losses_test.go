@@ -23,7 +23,7 @@ var switchedFaults = []switched{
 			`cold;`, "60s"}, "3: health is ok, and web does not answer; it is exited"},
 	{"a cold move kills a program that could not save", []edit{{"worker/internal/workloads/moves/cold_stop.go", "if err := src.stopAndWait(ctx, r); err != nil {",
 		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, errStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
-		drawing{"draft", "^full-disk: @draft (data|both)|^migrate: draft --to ~draft --mode cold$", 2,
+		drawing{"draft", "^full-disk: @draft data|^migrate: draft --to ~draft --mode cold$", 2, // a full state disk ends the move before the stop
 			`^0s full-disk[^;]*7s;[1-3]\d\dms migrate.*cold;`, "3m"}, "2: draft has lost"},
 	{"a maintenance causes a failover", []edit{{"coordinator/internal/recovery/outages.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},
 		drawing{"cache", "^update: cache --fallback stay|^cordon: ~cache ~|^maintain: @cache .*firmware", 3,
@@ -39,7 +39,7 @@ var switchedFaults = []switched{
 			`return strings.Replace(fmt.Sprintf(disarmed, dropIn(unit)), "Condition", map[bool]string{false: "Condition", true: "Assert"}[FAULT], 1)`},
 		{supervisors + "guard.go", "return !u.loaded || ", "return FAULT || !u.loaded || "}},
 		drawing{"web,store", "^migrate: web --to ~web --probation 300ms$|^package-upgrade", 2,
-			`^0s package[^;]*~[^;]*;[^;]*migrate.*300ms;`, "60s"}, "10: a package's start of"},
+			`^0s package-upgrade: (beta|gamma);[^;]*migrate.*300ms;`, "60s"}, "10: a package's start of"}, // on its hosts, the upgrade could fail the move
 	{"a removed host cannot join again", []edit{{"cmd/drover/cmd_join.go", "case membership == setup.IsMember:", "case FAULT, membership == setup.IsMember:"}},
 		drawing{"draft", "^host rm", 1,
 			``, "60s"}, "9: .* has joined, and is no member"},

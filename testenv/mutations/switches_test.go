@@ -156,17 +156,22 @@ func goIn(t *testing.T, args ...string) {
 	}
 }
 
-// playYear runs the year that was built into dir, with that drover.
+// playYear runs the year that was built into dir, with that drover. It returns the output, and the trace of a pass.
 func playYear(t *testing.T, dir string, drover []byte, d drawing) (string, error) {
-	programs := t.TempDir()
+	programs, kept := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(programs, "drover"), drover, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Link(filepath.Join(dir, "ledger"), filepath.Join(programs, "ledger")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "year.test"), append(d.flags(t), "-test.run", "AYear")...)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "year.test"), append(d.flags(t), "-keep", kept, "-test.run", "AYear")...)
 	cmd.Dir, cmd.Env = filepath.Join(root, "testenv/year"), append(os.Environ(), "DROVER_PROGRAMS="+programs, testseed.PartEnv+"=")
 	said, err := cmd.CombinedOutput()
+	traces, _ := filepath.Glob(filepath.Join(kept, "*.trace"))
+	for _, path := range traces {
+		trace, _ := os.ReadFile(path)
+		said = append(said, trace...)
+	}
 	return string(said), err
 }
