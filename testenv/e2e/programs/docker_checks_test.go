@@ -70,6 +70,25 @@ func TestHealthChecksDisturbNoMoveAndNoRestorePoint(t *testing.T) {
 	s.Refuses(t, errs.Refused, []string{"exec session"}, "migrate", "lone", "--to", "alpha")
 }
 
+func TestDockerExecAndRestorePointsDoNotDisturbEachOther(t *testing.T) {
+	const all = "plain term" // the points of term have only files
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, `docker network create --subnet 10.89.0.0/24 own
+		docker run -d --network own --name plain small sleep inf
+		docker run -d --network own --name term -it small sh`)
+	adoptAsSet(t, s, all)
+	s.Do(t, "protect", "plain", "--every", "1s")
+	on(t, s.Alpha, `for name in `+all+`; do
+		systemd-run --quiet --unit exec-$name --property StandardError=append:/run/refusals --property StandardOutput=append:/run/refusals \
+			sh -c "while docker exec $name sleep 0.1; do touch /run/ran-$name; done"
+	done`)
+	awaitMorePoints(t, s, "plain", 5)
+	if got := on(t, s.Alpha, "cat /run/refusals; rm -f /run/ran-*"); got != "" {
+		t.Fatal(got)
+	}
+	soon(t, s.Alpha, "ls /run/ran-plain /run/ran-term")
+}
+
 // watchesDocker is a program that follows docker's events, as a reverse proxy does.
 const watchesDocker = `perl -e '$SIG{TERM} = sub { exit }; socket S, 1, 1, 0; connect S, pack "S Z*", 1, "/var/run/docker.sock" or die $!;
 	syswrite S, "GET /events HTTP/1.0\r\n\r\n"; 1 while <S>'`

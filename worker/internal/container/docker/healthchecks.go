@@ -20,20 +20,30 @@ const (
 	longestCheck = 20 * time.Second
 	// killedWithin is how long a busy dockerd may take to end a check whose time is up.
 	killedWithin = 5 * time.Second
+	// shortExec is the age up to which a command of `docker exec` is expected to end soon.
+	shortExec = 2 * time.Second
 )
 
-// holdChecks is container.Manager.HoldChecks. A `docker exec` that begins meanwhile waits too.
+// longestExec returns the age up to which a process that was started from outside the container is waited for.
+func (h healthCheck) longestExec() time.Duration {
+	if len(h.Test) == 0 || h.Test[0] == "NONE" {
+		return shortExec
+	}
+	return min(cmp.Or(h.Timeout, longestCheck)+killedWithin, longestCheck)
+}
+
+// holdChecks is container.Manager.HoldChecks. It treats `docker exec` like a check, also in a container that has none,
+// because runc refuses to start a process in a frozen cgroup.
 func (d manager) holdChecks(ctx context.Context, id, group string) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, longestCheck)
 	defer cancel()
 	i, c, err := d.find(ctx, id)
-	check := i.Config.Healthcheck
-	if err != nil || c.Pid == 0 || len(check.Test) == 0 || check.Test[0] == "NONE" {
+	if err != nil || c.Pid == 0 {
 		return func() {}, err
 	}
 	if release, err = containerd.HoldExecs(ctx, c); err != nil {
 		return func() {}, err
 	}
-	containerd.AwaitExecs(ctx, c, group, min(cmp.Or(check.Timeout, longestCheck)+killedWithin, longestCheck))
+	containerd.AwaitExecs(ctx, c, group, i.Config.Healthcheck.longestExec())
 	return release, nil
 }

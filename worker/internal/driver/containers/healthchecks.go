@@ -16,7 +16,7 @@ func (inspector) HoldChecks(ctx context.Context, log *slog.Logger, s workload.Sp
 	}
 	release, err := hold(ctx, container.IDIn(group), group)
 	if err != nil && ctx.Err() == nil {
-		log.Warn("the container's health checks are not held back", "workload", s.Name, "error", err)
+		log.Warn("the container's health checks and exec sessions are not held back", "workload", s.Name, "error", err)
 	}
 	return release
 }
