@@ -98,7 +98,7 @@ func (j *Journal) Append(r Record) error {
 	}
 	if isFull(err) && j.file.Truncate(end) == nil {
 		return errs.New(errs.Failed, "journal step %s of migration %s in %s: %w", r.Step, r.Migration, j.path, err).
-			WithNext("free space: nothing was done, and it is tried again")
+			WithNext("free space there, and repeat the move if it was rolled back")
 	}
 	if err == nil {
 		err = j.file.Sync()
