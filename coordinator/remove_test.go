@@ -129,3 +129,23 @@ func TestARemovalWhoseAnswerIsLostSaysHowToEndIt(t *testing.T) {
 		}
 	})
 }
+
+func TestARemovalDuringARestoreElsewhereKnowsWhereTheNewestFilesAre(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.addHost("beta")
+		c.runDB("beta")
+		spec := must(c.any().Stop(t.Context(), "redis", 0, 0))(t).Spec
+		c.world.fail(fault{host: "alpha", call: "Restore", then: func() { c.world.fail(fault{host: "alpha", call: "Withdraw", times: 1}) }})
+		wantKind(t, "a restore of which nobody has heard", c.restore("alpha", images), errs.Unavailable)
+		c.stands(workload.Starting, "alpha", "")
+
+		stays := must(c.any().Remove(t.Context(), "redis", api.RemoveOptions{Force: true}))(t)
+		if want := []api.Directory{{Host: "beta", Path: "/srv/db"}}; !slices.Equal(stays.Files, want) {
+			t.Errorf("it says that these stay: %+v", stays.Files)
+		}
+		if w := must(c.any().Run(t.Context(), api.RunRequest{Spec: spec}))(t); w.Owner != "beta" {
+			t.Errorf("it is run anew on %s, without its files", w.Owner)
+		}
+	})
+}

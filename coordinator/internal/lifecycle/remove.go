@@ -12,10 +12,12 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/fleet"
+	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
+	workerapi "drover/worker/api"
 )
 
 // Remove deletes a workload from the hosts and then from the record. Given a host other than the owner, it deletes only
@@ -46,9 +48,12 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	if err != nil {
 		return stays, err
 	}
-	if w.Life == record.Starting { // the order to start it may still be on its way
-		if _, err := host.Withdraw(ctx, name, w.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
-			return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
+	if w.Life == record.Starting {
+		switch returned, err := l.cancelStart(ctx, w, host, o.Force); {
+		case err != nil:
+			return stays, err
+		case returned:
+			return l.Remove(ctx, name, o)
 		}
 	}
 	owners, err := l.fleet.StatusOn(ctx, w.Owner, name)
@@ -82,6 +87,27 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		l.removeLogs(ctx, w, visited)
 	}
 	return stays, err
+}
+
+// cancelStart withdraws the order to start a workload that is to be removed, because it may still be on its way. If it
+// was not carried out, a workload that has come from another host returns there: that host has its newest files, and a
+// removal records them as the owner's.
+func (l *Lifecycle) cancelStart(ctx context.Context, w record.Workload, host workerapi.Calls, force bool) (returned bool, err error) {
+	if err := l.keepsLastPoints(w, false); err != nil && !force {
+		return false, err
+	}
+	st, err := host.Withdraw(ctx, w.Name, w.Epoch)
+	switch {
+	case errors.Is(err, rpc.ErrUnknownCall):
+		return false, nil
+	case err != nil:
+		return false, errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, w.Owner, err)
+	}
+	back, failed := life.Settled(w, st).(record.WorkloadReturn)
+	if !failed || w.Before.Owner == w.Owner {
+		return false, nil
+	}
+	return true, l.node.Observe(ctx, back)
 }
 
 // askedAtOnce is how many hosts are asked for their logs at a time.
