@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -74,7 +75,8 @@ func (r *rebuild) allCoordinatorsGone(ctx context.Context, address string) error
 	return unvouched("coordinators", missing)
 }
 
-// unwrap opens the keys that hosts store with their restore points. It skips those of another recovery key.
+// unwrap opens the keys that hosts store with their restore points, and those of the points that they are about to take.
+// It skips those of another recovery key.
 func unwrap(key *recoverykey.Key, surveys map[string]workerapi.Survey) map[string]record.Unwrapped {
 	if key == nil {
 		return nil
@@ -87,6 +89,12 @@ func unwrap(key *recoverykey.Key, surveys map[string]workerapi.Survey) map[strin
 	for _, host := range slices.Sorted(maps.Keys(surveys)) {
 		for _, kept := range surveys[host].Points {
 			all = append(all, stored{kept, surveys[host].Wrapped[kept.Workload]})
+		}
+		for _, st := range surveys[host].Workloads {
+			if wrapped, taking := surveys[host].Taking[st.Name]; taking {
+				next := workerapi.KeptPoints{Workload: st.Name, Epoch: st.Epoch, Number: math.MaxUint64} // after all of its epoch
+				all = append(all, stored{next, []recoverykey.Wrapped{wrapped}})
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b stored) int { return b.Compare(a.KeptPoints) })
