@@ -102,6 +102,7 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 		return err
 	}
 	shareHostFiles(h, &c, inv.Container)
+	shareVolumes(&c, *r, h.Store.Others(r.Spec.Name))
 	found, err := supervisor.CheckContainer(ctx, inv.Container)
 	if err := cmp.Or(err, container.Refusal(found)); err != nil {
 		return err
