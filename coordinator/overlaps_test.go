@@ -84,3 +84,20 @@ func TestAMoveYieldsToAnOrderThatCameWhileItWasChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestAServiceIsNotReleasedWhileItsRestoreElsewhereIsInDoubt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.world.serve = func(h *fakeWorker) workerapi.Worker { return lateWorker{restarter{fakeWorker: h}, 0} }
+		c.addHost("alpha")
+		c.addHost("beta")
+		spec := workload.Spec{Name: "redis", Kind: workload.Adopt, Find: workload.Find{Unit: "redis.service"}}
+		must(c.any().Run(t.Context(), api.RunRequest{Spec: spec, Host: "beta"}))(t)
+		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
+		c.world.fail(fault{host: "alpha", call: "Restore", then: func() { c.world.fail(fault{host: "alpha", call: "Withdraw", times: 1}) }})
+		wantKind(t, "a restore of which nobody has heard", c.restore("alpha", images), errs.Unavailable)
+		_, err := api.CallsOf(c.any()).Release(t.Context(), "redis")
+		wantKind(t, "its release", err, errs.Conflict)
+		c.waitFor("it is back on beta", func() bool { return c.leader().node.View().Workloads["redis"].Owner == "beta" })
+		must(api.CallsOf(c.any()).Release(t.Context(), "redis"))(t)
+	})
+}

@@ -248,6 +248,10 @@ func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, e
 	if err := l.keepsLastPoints(w, true); err != nil {
 		return w, nil, errs.New(errs.Conflict, "%w", err).WithNext("drover recover %s brings it back; if it is not wanted: drover rm %[1]s --force", name)
 	}
+	if w.Life == record.Starting && w.Before != nil && w.Before.Owner != "" && w.Before.Owner != w.Owner { // either may end up with it
+		return w, nil, errs.New(errs.Conflict, "whether %s has started on %s is not known yet", name, w.Owner).
+			WithNext("repeat the command when drover show %s knows", name)
+	}
 	for _, left := range l.fleet.Copies(name, w.Owner) {
 		if fleet.Ended(left.State) {
 			continue
