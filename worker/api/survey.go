@@ -27,7 +27,7 @@ type Survey struct {
 	// Sources are the hosts on which the newest points were taken, and Wrapped the points' keys; both by workload.
 	Sources map[string]string                `json:"sources,omitempty" since:"5"`
 	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
-	// Taking has the keys of the points that this host is ordered to take, by workload. No point may have them yet.
+	// Taking has the keys of the points that this host is ordered to take, by workload, even before the first.
 	Taking map[string]recoverykey.Wrapped `json:"taking,omitempty" since:"9"`
 	// Routes has the cluster's networks as the host knows them, their version, and the host's own end of the tunnel.
 	Routes routes.View `json:"routes,omitzero" since:"9"`

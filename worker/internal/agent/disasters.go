@@ -36,7 +36,7 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 	out.Workloads = slices.DeleteFunc(out.Workloads, func(st workload.Status) bool { return !wanted(st.Name) })
 	out.Taking = map[string]recoverykey.Wrapped{}
 	for _, st := range out.Workloads {
-		if wrapped := a.guard.WrappedKey(st.Name); len(wrapped) > 0 && keys > 0 {
+		if wrapped := a.guard.WrappedKey(st.Name); len(wrapped) > 0 {
 			out.Taking[st.Name] = wrapped
 		}
 	}
