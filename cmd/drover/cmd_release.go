@@ -15,7 +15,7 @@ var (
 	pageRelease = page{
 		use:   "release [SERVICE]",
 		short: "stop managing adopted services, and leave them running",
-		long: `Reverses drover adopt. The service keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the service. A protected one needs drover unprotect first. An address in a cluster network is taken away. The name of a set or compose project releases all its members.
+		long: `Reverses drover adopt. The service keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the service. A protected one needs drover unprotect first. An address in a cluster network is taken away. set/NAME, or a compose project's name, releases all members.
 
 Hosts that the service has left still cannot start its unit, because their data is old. See drover rearm.
 
@@ -54,7 +54,7 @@ func (a *app) cmdRelease() *cobra.Command {
 			return a.releaseEverything(ctx, c, dry)
 		}
 		name := args[0]
-		if set, err := c.namedSet(ctx, name); err != nil {
+		if set, err := c.setToChange(ctx, name); err != nil {
 			return err
 		} else if len(set.Members) > 0 {
 			return a.releaseSet(ctx, c, set)

@@ -17,7 +17,7 @@ var (
 	pageStart = page{
 		use:   "start SERVICE",
 		short: "start a service that has ended",
-		long: `Starts a service that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. The name of a set or compose project starts all its members.
+		long: `Starts a service that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. set/NAME, or a compose project's name, starts all members.
 
 Nothing happens if the service runs. To continue from a restore point instead, use drover recover.`,
 		example: `drover start job
@@ -30,7 +30,7 @@ drover stop job && drover start job`,
 	pageRestart = page{
 		use:   "restart SERVICE",
 		short: "stop a service and start it again",
-		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A unit has its own stop timeout, and so has a container unless you give --grace. A service that has ended is only started. The name of a set restarts all its members; a compose project is stopped whole, and then started.`,
+		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A unit has its own stop timeout, and so has a container unless you give --grace. A service that has ended is only started. set/NAME restarts all members of a set; a compose project is stopped whole, and then started.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -39,7 +39,7 @@ drover restart job --grace 1m`,
 
 func (a *app) cmdStart() *cobra.Command {
 	return a.command(pageStart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.namedSet(ctx, name); err != nil {
+		if set, err := c.setToChange(ctx, name); err != nil {
 			return err
 		} else if len(set.Members) > 0 {
 			return a.startSet(ctx, c, set)
@@ -51,7 +51,7 @@ func (a *app) cmdStart() *cobra.Command {
 func (a *app) cmdRestart() *cobra.Command {
 	var grace time.Duration
 	cmd := a.command(pageRestart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.namedSet(ctx, name); err != nil {
+		if set, err := c.setToChange(ctx, name); err != nil {
 			return err
 		} else if len(set.Members) > 0 {
 			return a.restartSet(ctx, c, set, grace)

@@ -20,7 +20,7 @@ var pageStop = page{
 
 With --signal or --grace, a unit's or container's settings do not apply, and ExecStop= does not run: the service's command gets --signal, and every process that remains after --grace gets SIGKILL.
 
-The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
+The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. set/NAME, or a compose project's name, stops all members.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
@@ -49,7 +49,7 @@ func (a *app) cmdStop() *cobra.Command {
 		return checkGrace(cmd, grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.namedSet(ctx, name); err != nil {
+		if set, err := c.setToChange(ctx, name); err != nil {
 			return err
 		} else if len(set.Members) > 0 {
 			if err := a.stopSet(ctx, c, set, signal, grace); err != nil {

@@ -81,13 +81,15 @@ func (s setProtection) applyTo(now api.Workload, others []api.Workload) (w api.W
 	return w, slices.Concat(p.With, apart), nil
 }
 
-// unprotectOthers returns the workload that drover unprotect is for. If the user has named a set, it first ends the
-// protection of the other members. A workload's name never does, because that deletes their points.
+// unprotectOthers returns the workload that drover unprotect is for. If the user has typed set/NAME, it first ends the
+// protection of the other members. A bare name never does, because that deletes their points.
 func (a *app) unprotectOthers(ctx context.Context, c *cluster, typed string) (name string, err error) {
 	w, _ := c.workloadOrSet(ctx, typed) // the command's own call reports an unknown name
 	set, isSet := strings.CutPrefix(typed, "set/")
 	if !isSet {
-		set, isSet = w.Labels[api.SetLabel], w.Name != typed && w.Labels[api.SetLabel] == typed
+		if set = w.Labels[api.SetLabel]; set == typed && w.Name != typed {
+			return "", onlyASet(typed)
+		}
 	}
 	members, err := membersOf(ctx, c, set)
 	switch name = typed; {

@@ -29,6 +29,21 @@ func (c *cluster) namedSet(ctx context.Context, typed string) (render.Set, error
 	return render.Set{Name: name, Members: members}, nil
 }
 
+// setToChange is namedSet for a command that would otherwise change one workload alone. A set is often named after a member,
+// and a command for that member must not reach the others once it is gone. So only a whole compose project needs no prefix.
+func (c *cluster) setToChange(ctx context.Context, typed string) (render.Set, error) {
+	set, err := c.namedSet(ctx, typed)
+	isProject := slices.ContainsFunc(set.Members, func(w api.Workload) bool { return w.Labels[api.ProjectLabel] != "" })
+	if len(set.Members) > 0 && typed == set.Name && !isProject {
+		return render.Set{}, onlyASet(typed)
+	}
+	return set, err
+}
+
+func onlyASet(name string) error {
+	return errs.New(errs.NotFound, "no service is called %q", name).WithNext("if you mean all members of that set, write set/%s", name)
+}
+
 // meantToRun returns the members without those that compose has no more use for.
 func meantToRun(set render.Set) []api.Workload {
 	return slices.DeleteFunc(slices.Clone(set.Members), func(w api.Workload) bool {
