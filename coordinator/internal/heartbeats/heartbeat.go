@@ -99,7 +99,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
 		news = append(news, record.HostAddress{Name: name, Address: a})
 	}
-	var starting, asking, outdated []record.Workload
+	var starting, asking, outdated, ahead []record.Workload
 	rc.node.Read(func(s *record.State) {
 		reply, starting = expected(s, hb)
 		if t := hb.Facts.Tunnel; len(s.Routing.Networks) > 0 && t.Tunnel.IsValid() && t.Tunnel != host.Tunnel.Tunnel && settled {
@@ -114,6 +114,9 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 				if settled && lifecycle.Outdated(w, st) {
 					outdated = append(outdated, w)
 				}
+				if settled && lifecycle.Ahead(w, st) {
+					ahead = append(ahead, w)
+				}
 				change := life.News(w, st, now)
 				if _, end := change.(record.WorkloadExited); change != nil && (settled || !end) {
 					news = append(news, change)
@@ -126,6 +129,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	}
 	rc.lifecycle.StartBooted(asking)
 	rc.lifecycle.Revise(outdated)
+	rc.lifecycle.FinishUpdates(ahead)
 	rc.moves.EndOrphanSessions(host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // bounded even if a heartbeat repeats a workload
 }

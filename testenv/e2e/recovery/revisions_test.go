@@ -35,6 +35,26 @@ func TestRevisionsWithinAnEpoch(t *testing.T) {
 	r.rebuildsFromAnOldRecord()
 }
 
+func TestTheNextLeaderFinishesAnInterruptedUpdate(t *testing.T) {
+	r := revised{mishaps{t, &field{Cluster: fixture.New(t, cluster.Options{Workers: three[:2]})}}}
+	logs := func(word string) {
+		fixture.AwaitSh(r, r.Coordinators[0].Host, "slow is "+word, "drover logs slow | grep "+word)
+	}
+	r.do(`drover network add inner 10.67.0.0/16
+		drover run slow --host alpha --network inner --publish 6400:80 -- \
+			sh -c 'trap "echo ending" TERM; echo ready; while :; do sleep 1000 & wait; done'`)
+	logs("ready")
+	r.do("drover update slow --env RELEASE=2 --publish 6401:80 --grace 5s >/dev/null 2>&1 &")
+	logs("ending")
+	r.withoutCoordinator("true")
+	w := r.AwaitWorkload(r, "slow", "the record has the update", func(w api.Workload) bool { return slices.Contains(w.Spec.Env, "RELEASE=2") })
+	if len(w.Spec.Publish) != 1 {
+		t.Errorf("on its host's word, it publishes %v", w.Spec.Publish)
+	}
+	r.Insist(r, "migrate", "slow", "--to", "beta", "--policy", "must-move")
+	r.do(`test "$(drover exec slow -- printenv RELEASE)" = 2`)
+}
+
 // set writes a value through a published port.
 func (r revised) set(port int, value string) {
 	r.Helper()

@@ -1,0 +1,76 @@
+package lifecycle
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+)
+
+const (
+	updateTrial = 5 * time.Second  // a host returns to the earlier spec if a new command fails at once
+	finishGrace = 10 * time.Second // matters only if the host has just done that
+)
+
+// Ahead reports whether a workload's owner has taken an update that the record lacks, because its answer was lost or the
+// leader has changed. Such a workload cannot move.
+func Ahead(w record.Workload, st workload.Status) bool {
+	return st.Spec.Revision > w.Spec.Revision && st.Spec.Name == w.Name && st.Epoch == w.Epoch && w.Migration == "" &&
+		(w.Life == record.Started || w.Life == record.Exited) && !st.Spec.Same(w.Spec)
+}
+
+// FinishUpdates repeats the updates of workloads whose owners are Ahead. It does not block.
+func (l *Lifecycle) FinishUpdates(ahead []record.Workload) {
+	for _, w := range ahead {
+		l.revising.Go(w.Name, func() { // ends with the leadership term
+			if err := l.finishUpdate(w.Name); err != nil {
+				l.node.Log.Warn("an interrupted update cannot be finished", "workload", w.Name, "host", w.Owner, "error", err)
+				wait.Sleep(l.fleet.Lead, reviseAgain)
+			}
+		})
+	}
+}
+
+// finishUpdate claims the workload only after asking its owner, for the same reason as reviseUnclaimed.
+func (l *Lifecycle) finishUpdate(name string) error {
+	if l.starts.Taken(name) || l.node.Format() < workload.RevisionsFormat {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(l.fleet.Lead, updateTrial+settleLimit)
+	defer cancel()
+	wait.Sleep(ctx, updateTrial)
+	if _, ahead, err := l.askUpdate(ctx, name); !ahead {
+		return err
+	}
+	release, free := l.starts.Take(name)
+	if !free {
+		return nil
+	}
+	defer release()
+	next, ahead, err := l.askUpdate(ctx, name)
+	if ahead {
+		l.node.Log.Info("finishing an interrupted update", "workload", name)
+		_, err = l.update(ctx, name, next, finishGrace, false)
+	}
+	return err
+}
+
+// askUpdate returns the spec that finishes a workload's interrupted update, and whether there is one.
+func (l *Lifecycle) askUpdate(ctx context.Context, name string) (next workload.Spec, ahead bool, err error) {
+	w, missing := l.node.Workload(name)
+	if missing != nil {
+		return next, false, nil //nolint:nilerr // it was removed meanwhile
+	}
+	st, err := l.fleet.StatusOn(ctx, w.Owner, name)
+	if err != nil || !Ahead(w, st) {
+		return next, false, err
+	}
+	if st.Spec.Network != "" { // a published port is open on every host, so one host's word is not enough
+		st.Spec.Publish = w.Spec.Publish
+	}
+	next, _, err = w.Spec.Updated(st.Spec)
+	next.Revision++
+	return next, err == nil, err
+}
