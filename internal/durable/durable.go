@@ -42,13 +42,32 @@ func ReplaceIn(dir *os.Root, name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := writeAndClose(f, content); err != nil {
-		return err
+	if err = writeAndClose(f, content); err == nil {
+		err = dir.Rename(name+draftSuffix, name)
 	}
-	if err := dir.Rename(name+draftSuffix, name); err != nil {
+	if err != nil {
+		_ = dir.Remove(name + draftSuffix)
 		return err
 	}
 	return SyncOpened(dir.Open("."))
+}
+
+// ReplaceUnsynced is Replace for a file that need not survive a power cut. It does not wait for the disk.
+func ReplaceUnsynced(path string, content []byte) error {
+	err := os.WriteFile(path+draftSuffix, content, 0o600)
+	if err == nil {
+		err = os.Rename(path+draftSuffix, path)
+	}
+	if err != nil {
+		_ = os.Remove(path + draftSuffix)
+	}
+	return err
+}
+
+// Remove deletes a file, and a draft of it that a crash has left. It does not sync the directory.
+func Remove(path string) error {
+	_ = os.Remove(path + draftSuffix)
+	return os.Remove(path)
 }
 
 // ReplaceShared is Replace for a directory that other programs read or write. The draft has a hidden, unique name and

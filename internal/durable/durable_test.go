@@ -79,3 +79,24 @@ func TestADraftLeftByACrashIsDiscarded(t *testing.T) {
 	must(t, Replace(dir+"/f", []byte("new")))
 	wantFiles(t, dir, 0o600, want)
 }
+
+func TestNoDraftOutlastsAFailureOrItsFile(t *testing.T) {
+	for name, replace := range map[string]func(string, []byte) error{"synced": Replace, "unsynced": ReplaceUnsynced} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, "lease")
+		if err := os.Mkdir(path, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		err := replace(path, []byte("new"))
+		if left, _ := os.ReadDir(dir); err == nil || len(left) != 1 {
+			t.Errorf("%s: the error is %v, and there are %v", name, err, left)
+		}
+		if err := os.WriteFile(path+draftSuffix, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err = Remove(path)
+		if left, _ := os.ReadDir(dir); err != nil || len(left) != 0 {
+			t.Errorf("%s: the removal's error is %v, and there are %v", name, err, left)
+		}
+	}
+}

@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
 	"drover/internal/model/lease"
@@ -84,7 +85,7 @@ func Open(cfg Config) (*Holder, error) {
 	for name, e := range h.all {
 		if e.Boot != cfg.Boot {
 			delete(h.all, name)
-			err = errors.Join(err, os.Remove(h.store.file(name)))
+			err = errors.Join(err, durable.Remove(h.store.file(name)))
 		}
 	}
 	return h, err
@@ -331,7 +332,7 @@ func (h *Holder) takeDown(name string) error {
 	h.mu.Lock()
 	delete(h.all, name)
 	h.mu.Unlock()
-	return os.Remove(h.store.file(name))
+	return durable.Remove(h.store.file(name))
 }
 
 func (h *Holder) put(name string, e entry) error {

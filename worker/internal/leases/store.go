@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/worker/internal/network"
@@ -53,12 +54,9 @@ func (s store) save(name string, e entry) error {
 		err = os.MkdirAll(string(s), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(s.file(name)+".new", text, 0o600)
+		err = durable.ReplaceUnsynced(s.file(name), text)
 	}
-	if err != nil {
-		return err
-	}
-	return os.Rename(s.file(name)+".new", s.file(name))
+	return err
 }
 
 func (s store) read(name string) (e entry, err error) {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/sysv"
 	"drover/worker/internal/files/shmfiles"
@@ -42,14 +43,11 @@ func readLedger(h *resources.Host, name string) (l ledger, err error) {
 func (l ledger) save(h *resources.Host, name string) error {
 	path := ledgerPath(h, name)
 	if len(l.Segments)+len(l.Files) == 0 {
-		return errs.Except(os.Remove(path), fs.ErrNotExist)
+		return errs.Except(durable.Remove(path), fs.ErrNotExist)
 	}
 	text, err := json.Marshal(l)
 	if err == nil {
-		err = os.WriteFile(path+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
+		err = durable.ReplaceUnsynced(path, text)
 	}
 	return errs.WrapAs(errs.Failed, err, "note which shared memory it has")
 }

@@ -44,5 +44,5 @@ func (h *Host) InstallUnit(ctx context.Context, r records.Record) error {
 	if err != nil {
 		return errs.New(errs.KindOf(err), "install the files of %s: %w", r.Service.Unit, err)
 	}
-	return os.Remove(h.UnitNote(r.Spec.Name))
+	return durable.Remove(h.UnitNote(r.Spec.Name))
 }
