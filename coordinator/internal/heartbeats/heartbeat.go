@@ -27,6 +27,7 @@ type Receiver struct {
 	members   *members.Members
 	fleet     *fleet.Fleet
 	lifecycle *lifecycle.Lifecycle
+	updates   lifecycle.UpdateFinisher
 	moves     *moves.Moves
 
 	learning   base.Claims // hosts whose reported changes are being recorded
@@ -35,7 +36,7 @@ type Receiver struct {
 
 // New returns the Receiver for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, l *lifecycle.Lifecycle, mv *moves.Moves) *Receiver {
-	rc := &Receiver{node: n, members: mb, fleet: f, lifecycle: l, moves: mv}
+	rc := &Receiver{node: n, members: mb, fleet: f, lifecycle: l, updates: lifecycle.NewUpdateFinisher(l), moves: mv}
 	rc.directions.publish(mb.Addresses())
 	return rc
 }
@@ -129,7 +130,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	}
 	rc.lifecycle.StartBooted(asking)
 	rc.lifecycle.Revise(outdated)
-	rc.lifecycle.FinishUpdates(ahead)
+	rc.updates.Finish(ahead)
 	rc.moves.EndOrphanSessions(host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // bounded even if a heartbeat repeats a workload
 }

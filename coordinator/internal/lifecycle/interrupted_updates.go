@@ -21,49 +21,55 @@ func Ahead(w record.Workload, st workload.Status) bool {
 		(w.Life == record.Started || w.Life == record.Exited) && !st.Spec.Same(w.Spec)
 }
 
-// FinishUpdates repeats the updates of workloads whose owners are Ahead. It does not block.
-func (l *Lifecycle) FinishUpdates(ahead []record.Workload) {
+// UpdateFinisher brings the record up to date after interrupted updates.
+type UpdateFinisher struct{ l *Lifecycle }
+
+// NewUpdateFinisher returns the UpdateFinisher for the leadership term of l.
+func NewUpdateFinisher(l *Lifecycle) UpdateFinisher { return UpdateFinisher{l} }
+
+// Finish repeats the updates of workloads whose owners are Ahead. It does not block.
+func (f UpdateFinisher) Finish(ahead []record.Workload) {
 	for _, w := range ahead {
-		l.revising.Go(w.Name, func() { // ends with the leadership term
-			if err := l.finishUpdate(w.Name); err != nil {
-				l.node.Log.Warn("an interrupted update cannot be finished", "workload", w.Name, "host", w.Owner, "error", err)
-				wait.Sleep(l.fleet.Lead, reviseAgain)
+		f.l.revising.Go(w.Name, func() { // ends with the leadership term
+			if err := f.finishOne(w.Name); err != nil {
+				f.l.node.Log.Warn("an interrupted update cannot be finished", "workload", w.Name, "host", w.Owner, "error", err)
+				wait.Sleep(f.l.fleet.Lead, reviseAgain)
 			}
 		})
 	}
 }
 
-// finishUpdate claims the workload only after asking its owner, for the same reason as reviseUnclaimed.
-func (l *Lifecycle) finishUpdate(name string) error {
-	if l.starts.Taken(name) || l.node.Format() < workload.RevisionsFormat {
+// finishOne claims the workload only after asking its owner, for the same reason as reviseUnclaimed.
+func (f UpdateFinisher) finishOne(name string) error {
+	if f.l.starts.Taken(name) || f.l.node.Format() < workload.RevisionsFormat {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(l.fleet.Lead, updateTrial+settleLimit)
+	ctx, cancel := context.WithTimeout(f.l.fleet.Lead, updateTrial+settleLimit)
 	defer cancel()
 	wait.Sleep(ctx, updateTrial)
-	if _, ahead, err := l.askUpdate(ctx, name); !ahead {
+	if _, ahead, err := f.ask(ctx, name); !ahead {
 		return err
 	}
-	release, free := l.starts.Take(name)
+	release, free := f.l.starts.Take(name)
 	if !free {
 		return nil
 	}
 	defer release()
-	next, ahead, err := l.askUpdate(ctx, name)
+	next, ahead, err := f.ask(ctx, name)
 	if ahead {
-		l.node.Log.Info("finishing an interrupted update", "workload", name)
-		_, err = l.update(ctx, name, next, finishGrace, false)
+		f.l.node.Log.Info("finishing an interrupted update", "workload", name)
+		_, err = f.l.update(ctx, name, next, finishGrace, false)
 	}
 	return err
 }
 
-// askUpdate returns the spec that finishes a workload's interrupted update, and whether there is one.
-func (l *Lifecycle) askUpdate(ctx context.Context, name string) (next workload.Spec, ahead bool, err error) {
-	w, missing := l.node.Workload(name)
+// ask returns the spec that finishes a workload's interrupted update, and whether there is one.
+func (f UpdateFinisher) ask(ctx context.Context, name string) (next workload.Spec, ahead bool, err error) {
+	w, missing := f.l.node.Workload(name)
 	if missing != nil {
 		return next, false, nil //nolint:nilerr // it was removed meanwhile
 	}
-	st, err := l.fleet.StatusOn(ctx, w.Owner, name)
+	st, err := f.l.fleet.StatusOn(ctx, w.Owner, name)
 	if err != nil || !Ahead(w, st) {
 		return next, false, err
 	}
