@@ -190,7 +190,7 @@ func newestFirst(a, b workerapi.Point) int { return cmp.Compare(b.Time.UnixNano(
 func (h *fakeWorker) keptPoints() (all []workerapi.KeptPoints) {
 	for name, points := range h.points.kept {
 		all = append(all, workerapi.KeptPoints{Workload: name, Epoch: points[0].Epoch, Newest: points[0].Time,
-			Count: len(points), Bytes: points[0].Bytes, Order: points[0].Order, Damage: points[0].Damage})
+			Count: len(points), Bytes: points[0].Bytes, Order: points[0].Order, Damage: points[0].Damage, KeyID: points[0].KeyID})
 	}
 	return all
 }

@@ -188,3 +188,20 @@ func TestAWorkloadThatIsTakenOverFromItsPointsHasNotGoneDownWithAHostThatAnswers
 		}
 	})
 }
+
+func TestAPointWhoseKeyTheRecordLacksIsAnErrorUntilTheKeyIsLearnt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.protected()
+		must(c.any().Stop(t.Context(), "redis", 0, 0))(t) // so that no further point comes
+		encrypt := func(secret atrest.Secret) {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			beta.points.kept["redis"][0].KeyID = must(atrest.NewKey(secret))(t).ID()
+		}
+		later := atrest.NewSecret()
+		encrypt(later)
+		c.awaitHealth("error; " + reason.PointKeyMissing + " workload/redis")
+		must(api.CallsOf(c.any()).TakeOver(t.Context(), "redis", api.TakeOverRequest{Keys: later}))(t)
+		c.awaitHealth("ok")
+	})
+}

@@ -31,7 +31,8 @@ func NewUpdateFinisher(l *Lifecycle) UpdateFinisher { return UpdateFinisher{l} }
 func (f UpdateFinisher) Finish(ahead []record.Workload) {
 	for _, w := range ahead {
 		f.l.revising.Go(w.Name, func() { // ends with the leadership term
-			if err := f.finishOne(w.Name); err != nil {
+			err := f.finishOne(w.Name)
+			if f.l.status.NoteUpdate(w, err, time.Now()); err != nil {
 				f.l.node.Log.Warn("an interrupted update cannot be finished", "workload", w.Name, "host", w.Owner, "error", err)
 				wait.Sleep(f.l.fleet.Lead, reviseAgain)
 			}

@@ -119,6 +119,8 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 			out.Reasons[i].Command = v.AfterHostRemoval(w)
 		}
 	}
+	out.Reasons = append(out.Reasons, v.whyUnfinished(w)...)
+	out.Reasons = append(out.Reasons, v.whyKeyMissing(w, out.Newest)...)
 	if why, ok := drills[w.Name]; ok && w.Protection != nil && !w.Ended() && !why.Since.Before(w.Protection.Since) {
 		out.Reasons = append(out.Reasons, why)
 	}

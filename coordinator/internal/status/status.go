@@ -38,6 +38,7 @@ type Status struct {
 	fleet *fleet.Fleet
 
 	refusals   refusals
+	updates    unfinishedUpdates
 	drainsNext atomic.Value  // see SetUpcomingDrains
 	age        atomic.Uint64 // see Invalidate
 }

@@ -54,6 +54,8 @@ const (
 	WorkloadStale      = "workload-stale"
 	CopyLeft           = "copy-left"
 	DrillFailed        = "drill-failed"
+	PointKeyMissing    = "point-key-missing"
+	UpdateUnfinished   = "update-unfinished"
 	MoveRefused        = "move-refused"
 	BandwidthLimited   = "bandwidth-limited"
 	WorkloadThrottled  = "workload-throttled"
@@ -179,6 +181,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{WorkloadStale, "The service maps programs or libraries that its host has replaced, so a patch has not reached it."},
 	{CopyLeft, "A host that does not own the service still has a stopped, fenced copy of it."},
 	{DrillFailed, "The last drill of a protected service has failed, so a recovery may fail too."},
+	{PointKeyMissing, "The record lacks the key of a service's newest restore point, as after a rebuild without the recovery key."},
+	{UpdateUnfinished, "The service cannot move, because its host has taken an update that the leader cannot record."},
 	{MoveRefused, "Somebody asked to move the service within the last hour, and that was refused."},
 	{BandwidthLimited, "The migration, or its source host, has a bandwidth limit."},
 	{WorkloadThrottled, "The migration slows the service down so that copying catches up."},
