@@ -182,6 +182,8 @@ func TestCopiesDrillsAndExitsHaveReasons(t *testing.T) {
 		c.leaveCopy()
 		c.awaitCause("redis", reason.CopyLeft)
 		c.awaitCause("alpha", reason.CopyLeft)
+		time.Sleep(time.Minute) //nolint:forbidigo // in a bubble's time
+		c.awaitHealth("ok")     // it was asked for
 		_, err := c.any().Mute(t.Context(), api.MuteRequest{Code: "copy-lft"})
 		wantKind(t, "unmute a misspelled code", err, errs.Invalid)
 		must(c.any().Protect(t.Context(), "redis", everyMinute()))(t)

@@ -178,6 +178,13 @@ func TestAHostThatIsOnlyCutOffKeepsItsTree(t *testing.T) {
 			return alpha.trees["redis"].state == workload.Fenced && beta.trees["redis"].state == workload.Running
 		})
 		c.has("beta", 2, "beta")
+		must(c.any().Unprotect(t.Context(), "redis"))(t) // no host could take its points
+		c.awaitHealth("warning; " + reason.CopyLeft + " workload/redis")
+		c.awaitCause("alpha", reason.CopyLeft)
+		if err := c.remove(api.RemoveOptions{Host: "alpha"}); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitHealth("ok")
 	})
 }
 

@@ -25,11 +25,11 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 		"ok error":        {reason.WaitsForProof},
 		"ok warning": {
 			reason.WaitsForHost, reason.WaitsToRetry, reason.WaitsForMemory, reason.WaitsForFiles, reason.WaitsForPoints,
-			reason.WaitsForMembers, reason.WaitsForRestart,
+			reason.WaitsForMembers, reason.WaitsForRestart, reason.CopyLeft,
 		},
 		"ok ok": {
 			reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,
-			reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.CopyLeft, reason.MoveRefused,
+			reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.MoveRefused,
 			reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong, reason.WaitsToStart, reason.PointsStay,
 		},
 	} {

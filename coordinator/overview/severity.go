@@ -32,6 +32,8 @@ var severities = map[string]struct {
 	reason.WaitsForDecision: {is: api.HealthError},
 	reason.WaitsForProof:    {api.HealthError, 10 * time.Second},
 
+	reason.CopyLeft: {api.HealthWarning, time.Second}, // one that somebody has asked for has no Since
+
 	reason.WaitsForMajority: {is: api.HealthWarning},
 	reason.WaitsForHost:     {api.HealthWarning, time.Minute},
 	reason.WaitsToRetry:     {api.HealthWarning, time.Minute},
@@ -44,7 +46,7 @@ var severities = map[string]struct {
 // harmless lists the codes that describe a deliberate choice or a past event.
 var harmless = []string{
 	reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,
-	reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.CopyLeft, reason.MoveRefused,
+	reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.MoveRefused,
 	reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong, reason.PointsStay,
 }
 

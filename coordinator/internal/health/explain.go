@@ -199,14 +199,17 @@ func (e *explainer) host(_ context.Context, name string) (string, error) {
 			e.add(api.KindPlan, p.Spec.Name, p.Reasons...)
 			e.add(api.KindWorkload, item.Workload, item.Reasons...)
 		})
-	fenced := e.fleet.Fenced(name)
-	e.node.Read(func(s *record.State) {
-		for _, of := range fenced {
-			if w, ok := s.Workloads[of]; ok && w.Owner != name {
-				e.add(api.KindWorkload, of, status.WhyCopyLeft(of, name))
+	for _, of := range e.fleet.Fenced(name) {
+		w, err := e.node.Workload(of)
+		if err != nil { // the record no longer has it
+			continue
+		}
+		for _, left := range e.fleet.Copies(of, w.Owner) {
+			if left.Host == name {
+				e.add(api.KindWorkload, of, status.WhyCopyLeft(w, left))
 			}
 		}
-	})
+	}
 	if h.Cordoned {
 		return h.State + ", cordoned", nil
 	}

@@ -54,10 +54,15 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 	return out
 }
 
-// WhyCopyLeft says that a host has a fenced copy of another host's workload.
-func WhyCopyLeft(name, host string) reason.Reason {
-	return reason.New(reason.CopyLeft, "a stopped copy of %s uses memory on %s, and keeps it from moving there", name, host).
-		WithCommand("once it is not needed: drover rm %s --host %s", name, host)
+// WhyCopyLeft says that a host has a fenced copy of another host's workload. Only a copy from before the last recovery
+// gets a Since, which makes it a warning. A move leaves one only if it is asked to.
+func WhyCopyLeft(w record.Workload, left api.Copy) reason.Reason {
+	why := reason.New(reason.CopyLeft, "a stopped copy of %s uses memory on %s, and keeps it from moving there", w.Name, left.Host).
+		WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host)
+	if r := w.Recovery.Stands(); r != nil && left.Epoch <= r.Epoch {
+		why.Since = r.Time
+	}
+	return why
 }
 
 // whyHostSilent returns the reason for a host that sends no heartbeats, with what is at risk there and what to do.
@@ -129,7 +134,7 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 		takenForDead := r != nil && r.From == left.Host && v.fleet.Report(left.Host).At.Before(r.Time)
 		switch {
 		case left.State == workload.Fenced:
-			out.Reasons = append(out.Reasons, WhyCopyLeft(w.Name, left.Host))
+			out.Reasons = append(out.Reasons, WhyCopyLeft(w, left))
 		case !fleet.Ended(left.State) && (takenForDead || v.fleet.Silent(left.Host, now)):
 			out.Copies[i].State = workload.Silent // what its host said last is out of date
 		}

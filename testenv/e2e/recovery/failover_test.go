@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
@@ -42,13 +43,15 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 	f.runLeased(t, "5m", "--every", "1h", "--to", "beta")
 	f.leased(t)
 	obstacle := alpha.Path("/run/drover/leases/" + name + ".json.new") // a lease that cannot be stored is not confirmed
-	hosttest.Eventually(t, "the lease's file is blocked", func() bool { return os.Mkdir(obstacle, 0o700) == nil })
+	hosttest.Eventually(t, "the lease's file is blocked", func() bool {
+		return os.MkdirAll(obstacle+"/full", 0o700) == nil // the worker would remove an empty directory as a failed draft
+	})
 	f.Do(t, "protect", name, "--auto", "--lease", "2s", "--detach")
 	f.AwaitWorkload(t, name, "it says why the lease does not count", func(w api.Workload) bool {
 		return fixture.HasReason(w.Reasons, reason.LeaseRefused)
 	})
 	resumeBeta := stop(t, beta, workerProcess)
-	fixture.Check(t, os.Remove(obstacle))
+	fixture.Check(t, os.RemoveAll(obstacle))
 	f.AwaitWorkload(t, name, "the lease is confirmed", func(w api.Workload) bool { return w.Lease.Confirmed })
 
 	for _, hang := range []string{keeperProcess, guardProcess} {
@@ -78,6 +81,13 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 		return len(alpha.Processes(guard))+len(beta.Processes(guard)) == 0
 	})
 	f.speaks(t, beta)
+
+	copyLeft := func(h api.Health) bool {
+		return slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Code == reason.CopyLeft })
+	}
+	fixture.Await(t, f.Cluster, "health names the old tree", (*client.Client).Health, copyLeft)
+	f.Do(t, "rm", name, "--host", "alpha")
+	fixture.Await(t, f.Cluster, "health no longer does", (*client.Client).Health, func(h api.Health) bool { return !copyLeft(h) })
 }
 
 func (f *field) runLeased(t testing.TB, length string, protection ...string) {
