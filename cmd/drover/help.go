@@ -201,7 +201,21 @@ func description(cmd *cobra.Command, all bool) string {
 	if all {
 		text += "\n\n" + cmd.Annotations[moreKey]
 	}
-	return strings.TrimSpace(text)
+	return unwrapped(strings.TrimSpace(text))
+}
+
+// unwrapped puts each paragraph on one line; lines that begin with a space stay as they are.
+func unwrapped(text string) string {
+	isProse := func(line string) bool { return line != "" && line[0] != ' ' }
+	var out []string
+	for line := range strings.SplitSeq(text, "\n") {
+		if last := len(out) - 1; last >= 0 && isProse(out[last]) && isProse(line) {
+			out[last] += " " + line
+		} else {
+			out = append(out, line)
+		}
+	}
+	return strings.Join(out, "\n")
 }
 
 // forExperts reports whether the ordinary help of a command leaves out one of its own flags.

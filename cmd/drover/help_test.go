@@ -40,6 +40,15 @@ func TestAllHelpButExamplesFitsEightyColumns(t *testing.T) {
 	})
 }
 
+func TestADescriptionDoesNotKeepTheLineBreaksOfItsSource(t *testing.T) {
+	cmd := &cobra.Command{Use: "x", Long: "One\nparagraph.\n\nA table:\n  a\n  b\nThe\nend."}
+	const want = "DESCRIPTION\n  One paragraph.\n\n  A table:\n    a\n    b\n  The end.\n"
+	newRoot(&app{}).AddCommand(cmd)
+	if page := helpOf(cmd, false); !strings.Contains(page, want) {
+		t.Errorf("its help is\n%s", page)
+	}
+}
+
 func TestWhatTheOrdinaryHelpLeavesOutIsElsewhere(t *testing.T) {
 	root := newRoot(&app{})
 	all := helpOf(root, true)
