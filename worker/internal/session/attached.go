@@ -8,13 +8,14 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 )
 
 // Attached moves the start files and jobs of workloads. Package workloads/attached documents the methods.
 type Attached interface {
 	Jobs(name string) []string
 	PauseJobs(ctx context.Context, name string, id migration.ID, waits func(note string)) error
-	Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error
+	Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (tree.SentStartFiles, error)
 	Receive(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error
 }
 
@@ -35,16 +36,38 @@ func (f *fileSender) sendAttached(ctx context.Context) error {
 	case a == nil || len(req.Inventory.Attached) == 0:
 		return nil
 	}
+	err := f.onAttachedChannel(ctx, func(conn io.ReadWriter) (err error) {
+		f.startFiles, err = a.Send(ctx, req.Spec.Name, req.Migration, conn)
+		return err
+	})
+	f.attachedAt = time.Now()
+	return err
+}
+
+// sendChangedStartFiles sends the start files once more if they have changed. The tree no longer runs.
+func (f *fileSender) sendChangedStartFiles(ctx context.Context) error {
+	if f.startFiles == nil {
+		return nil
+	}
+	begun := time.Now()
+	defer func() { f.pause.spent("its start files", time.Since(begun)) }()
+	if changed, err := f.startFiles.Refresh(); err != nil || !changed {
+		return err
+	}
+	return f.onAttachedChannel(ctx, f.startFiles.Send)
+}
+
+// onAttachedChannel calls send with a new channel to answerAttached.
+func (f *fileSender) onAttachedChannel(ctx context.Context, send func(io.ReadWriter) error) error {
 	conn, err := f.dial(ctx)
 	if err == nil {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		if _, err = conn.Write([]byte{askAttached}); err == nil {
-			err = a.Send(ctx, req.Spec.Name, req.Migration, conn)
+			err = send(conn)
 		}
 	}
-	f.attachedAt = time.Now()
-	return errs.Wrap(err, "send the start files and jobs to %s", req.Target.Host)
+	return errs.Wrap(err, "send the start files and jobs to %s", f.s.req.Target.Host)
 }
 
 // handOverIsDue reports whether handOver has anything to do before the freeze.
@@ -53,7 +76,7 @@ func (f *fileSender) handOverIsDue() bool {
 }
 
 // handOver switches the workload's jobs off, waits for those that run, and sends them and the start files for the last
-// time. It calls waits before it waits for a job.
+// time before the pause. It calls waits before it waits for a job.
 func (f *fileSender) handOver(ctx context.Context, waits func()) error {
 	err := f.s.host.cfg.Attached.PauseJobs(ctx, f.s.req.Spec.Name, f.s.req.Migration, func(note string) {
 		waits()
@@ -66,7 +89,7 @@ func (f *fileSender) handOver(ctx context.Context, waits func()) error {
 	return err
 }
 
-// answerAttached serves a request made by sendAttached.
+// answerAttached serves a channel that onAttachedChannel has opened.
 func (t *target) answerAttached(ctx context.Context, conn io.ReadWriter) error {
 	if t.host.cfg.Attached == nil || t.req.DryRun {
 		return errs.New(errs.Invalid, "migration %s takes no start files", t.req.Migration)

@@ -177,6 +177,5 @@ func (c *coldSource) sendLastFiles(ctx context.Context) error {
 	if err := c.src.set.waitStopped(ctx); err != nil {
 		return err
 	}
-	_, err := c.src.files.send(ctx, mirror.PassOptions{When: mirror.Still, Last: true, Since: time.Now()})
-	return errs.Wrap(err, "carry files")
+	return c.src.files.sendLast(ctx, mirror.Still, time.Now())
 }

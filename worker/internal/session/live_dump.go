@@ -229,8 +229,8 @@ func (d *finalDump) sendRest(ctx context.Context) error {
 	if d.src.set.sharesVolumes {
 		still = d.setFrozenAt
 	}
-	if _, err := d.src.files.send(ctx, mirror.PassOptions{When: d.lastPass, Last: true, Since: still}); err != nil {
-		return errs.Wrap(err, "carry files")
+	if err := d.src.files.sendLast(ctx, d.lastPass, still); err != nil {
+		return err
 	}
 	path := d.src.dumpDir()
 	entries, err := os.ReadDir(path)

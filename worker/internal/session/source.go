@@ -163,6 +163,7 @@ func (s *source) work(ctx context.Context) error {
 	if err := s.files.sendImage(ctx); err != nil {
 		return err
 	}
+	defer func() { s.files.startFiles = nil }() // ended sessions are kept, and these may be megabytes
 	if err := s.files.sendAttached(ctx); err != nil {
 		return err
 	}

@@ -27,8 +27,9 @@ type fileSender struct {
 	pause *pauseTimer
 
 	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
-	// attachedAt is when the start files were sent. It is zero if they need not be sent again.
+	// attachedAt is when the start files were sent. It is zero if they need not be sent again before the pause.
 	attachedAt time.Time
+	startFiles tree.SentStartFiles // nil if none were sent
 }
 
 // dial opens a file channel to the target. Each channel carries one request.
@@ -125,6 +126,14 @@ func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover
 		Sent: found.Sent, Took: took, Look: max(0, took-out.took-found.Listening), Paced: out.paced, Listening: found.Listening,
 		Longest: found.Longest.Path, LongestTook: found.Longest.Took,
 	}, err
+}
+
+// sendLast sends the last changes of a tree that has not run since a time.
+func (f *fileSender) sendLast(ctx context.Context, when mirror.When, since time.Time) error {
+	if _, err := f.send(ctx, mirror.PassOptions{When: when, Last: true, Since: since}); err != nil {
+		return errs.Wrap(err, "carry files")
+	}
+	return f.sendChangedStartFiles(ctx)
 }
 
 // tmpfs calls m.Tmpfs if the target accepts tmpfs files.

@@ -89,6 +89,15 @@ type SourceFiles interface {
 	Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error
 }
 
+// SentStartFiles are the start files that the target has got while the tree was running.
+type SentStartFiles interface {
+	// Refresh reads what has been written since, and reports whether the target lacks any of it. It fails if that cannot
+	// come along. Call it when the tree is frozen or stopped.
+	Refresh() (changed bool, err error)
+	// Send has the target at the other end of conn install the refreshed files.
+	Send(conn io.ReadWriter) error
+}
+
 // SourceNetwork controls the traffic of a SourceTree.
 type SourceNetwork interface {
 	// Fence blocks packets and ARP to and from the tree's address without touching its sockets. Unfence unblocks the

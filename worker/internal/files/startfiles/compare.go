@@ -135,6 +135,31 @@ func (h Host) MayHaveChanged(s Set, read time.Time, others []string) bool {
 		})
 }
 
+// ReadChanges brings a set that was read at a time up to date, and returns the paths of the files that differ. It skips
+// the roots that stay, and units, which no program writes.
+func (h Host) ReadChanges(s Set, read time.Time) (_ Set, paths []string) {
+	r := h.reader()
+	var touched []int
+	for i, root := range s.Roots {
+		if root.Stays == "" && !IsUnitFile(root.Path) && h.MayHaveChanged(Set{Roots: []Root{root}}, read, nil) {
+			touched = append(touched, i)
+			continue
+		}
+		for _, f := range root.Files {
+			r.bytes -= int64(len(f.Content))
+		}
+	}
+	s.Roots = slices.Clone(s.Roots)
+	for _, i := range touched {
+		now := r.root(s.Roots[i].Path, false)
+		for _, c := range changes(s.Roots[i].Files, now.Files) {
+			paths = append(paths, c.To.Path)
+		}
+		s.Roots[i] = now
+	}
+	return s, paths
+}
+
 // IsAt reports whether this host has f now.
 func (h Host) IsAt(f File) bool {
 	info, err := os.Lstat(h.Root + f.Path)

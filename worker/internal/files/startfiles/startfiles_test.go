@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -152,5 +153,37 @@ func TestTheDataThatAJobLeavesBehindIsNamed(t *testing.T) {
 	job := Program{IsJob: true, Commands: [][]string{{"report", "/etc/report/a.conf", "/srv/db/rows", "/var/lib/reports/all"}}}
 	if got := h.JobsData(h.Read(h.Find(job))); len(got) != 1 || got[0].Path != "/var/lib/reports" {
 		t.Errorf("it leaves %+v", got)
+	}
+}
+
+func TestChangesSinceASetWasReadAreFound(t *testing.T) {
+	write := func(text string) func(string) error {
+		return func(at string) error { return os.WriteFile(at, []byte(text), 0o750) }
+	}
+	for name, c := range map[string]struct {
+		at     string
+		change func(string) error
+		counts bool
+	}{
+		"new content of the same size": {"/opt/shop/app.py", write("v3"), true},
+		"a new file":                   {"/opt/shop/lib/state", write("1"), true},
+		"a new directory":              {"/opt/shop/spool", func(at string) error { return os.Mkdir(at, 0o755) }, true},
+		"a removed file":               {"/opt/shop/lib/cart.py", os.Remove, true},
+		"rewritten settings":           {"/etc/shop/shop.conf", write("epoch 2"), true},
+		"the same content":             {"/opt/shop/app.py", write("v2"), false},
+		"a log":                        {"/opt/shop/access.log", write("GET"), false},
+		"a unit":                       {"/etc/systemd/system/shop.service", write(""), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, read := hostWith(t, shopFiles), time.Now()
+			before := h.Read(h.Find(shop))
+			if err := c.change(h.Root + c.at); err != nil {
+				t.Fatal(err)
+			}
+			now, paths := h.ReadChanges(before, read)
+			if !c.counts && len(paths) > 0 || c.counts && (!slices.Equal(paths, []string{c.at}) || len(h.Compare(now.Roots)) > 0) {
+				t.Errorf("the changes are %q, and the host still differs in %+v", paths, h.Compare(now.Roots))
+			}
+		})
 	}
 }

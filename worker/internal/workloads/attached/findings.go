@@ -124,7 +124,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	for _, root := range b.Files.Roots {
 		if data := root.Data(time.Now().Add(-max(running.Age(), time.Since(cmp.Or(w.Started, time.Now()))))); len(data) > 0 {
 			f.add(filesCheck, "if it writes them, "+v.spec.AgainWith([]string{root.Path}),
-				"%s is copied once, as code, so writes during the move would stay behind; it may hold data: %s", root.Path, some(data))
+				"%s moves as code, only up to 4 MiB and with a longer pause if it changes; it may hold data: %s", root.Path, some(data))
 		}
 	}
 	for _, dir := range c.files(inv.Spec.Volumes...).JobsData(b.Files) {

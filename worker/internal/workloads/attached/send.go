@@ -14,6 +14,7 @@ import (
 	"drover/internal/wait"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree"
 )
 
 const (
@@ -31,19 +32,26 @@ type reply struct {
 }
 
 // Send gives a workload's bundle to Receive at the other end of conn, and returns when that has installed it.
-func (c *Controller) Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error {
-	var b Bundle
+func (c *Controller) Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (tree.SentStartFiles, error) {
+	var sent *sentBundle
 	err := c.change(name, func(s *state) error {
-		v, err := c.refreshLocked(ctx, s, c.here.Store.Get(name))
+		r := c.here.Store.Get(name)
+		v, err := c.refreshLocked(ctx, s, r)
 		if err == nil {
-			b = c.bundle(s, v)
-			s.sending.Roots, s.sentBy, s.HandedBack = b.Files.Outline().Roots, id, false
+			sent = &sentBundle{c: c, spec: r.Spec, host: c.files(r.Spec.Volumes...), bundle: c.bundle(s, v)}
+			s.sending.Roots, s.sentBy, s.HandedBack = sent.bundle.Files.Outline().Roots, id, false
 		}
 		return err
 	})
-	if err == nil {
-		err = json.NewEncoder(conn).Encode(b)
+	if err != nil {
+		return nil, err
 	}
+	return sent, deliver(sent.bundle, conn)
+}
+
+// deliver writes a bundle, and waits for the reply.
+func deliver(b Bundle, conn io.ReadWriter) error {
+	err := json.NewEncoder(conn).Encode(b)
 	var answer reply
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, mostBundle)).Decode(&answer)
