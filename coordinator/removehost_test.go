@@ -204,6 +204,11 @@ func TestAHostThatWasTakenForDeadStopsWhatLivesElsewhereAndKeepsTheRest(t *testi
 			return must(c.any().Workload(t.Context(), "web"))(t).Status.State == workload.Running
 		})
 		c.has("beta", 2, "beta")
+		beat.Workloads[0].State = workload.Fenced
+		c.waitFor("health names the stopped copy", func() bool {
+			must(api.NewClient(pool.HTTP("c1:7201", pki.RoleCoordinator)).Heartbeat(t.Context(), beat))(t)
+			return slices.ContainsFunc(must(c.any().Health(t.Context()))(t).Checks, func(one api.Check) bool { return one.Code == reason.CopyLeft })
+		})
 	})
 }
 

@@ -54,13 +54,15 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 	return out
 }
 
-// WhyCopyLeft says that a host has a fenced copy of another host's workload. Only a copy from before the last recovery
-// gets a Since, which makes it a warning. A move leaves one only if it is asked to.
+// WhyCopyLeft says that a host has a fenced copy of another host's workload. The copy gets a Since, which makes it a
+// warning, unless only live moves separate it from the present tree. Those leave a copy only if they are asked to.
 func WhyCopyLeft(w record.Workload, left api.Copy) reason.Reason {
 	why := reason.New(reason.CopyLeft, "a stopped copy of %s uses memory on %s, and keeps it from moving there", w.Name, left.Host).
 		WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host)
 	if r := w.Recovery.Stands(); r != nil && left.Epoch <= r.Epoch {
 		why.Since = r.Time
+	} else if left.Epoch < w.Line {
+		why.Since = w.Since
 	}
 	return why
 }
