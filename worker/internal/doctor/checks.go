@@ -149,7 +149,9 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.processes.CheckUsers(f, inv)
 	dst.processes.CheckAccounts(f, inv, dst.services.HasUnit())
 	dst.processes.CheckSettings(f, inv, dst.services.HasUnit(), dst.machine.Caps)
-	services.CheckUnit(f, inv, dst.services.Unit)
+	if !dst.machine.HasFencedCopy(inv.Workload) { // systemd takes that for a running unit
+		services.CheckUnit(f, inv, dst.services.Unit)
+	}
 	services.CheckHardening(f, inv, dst.services.Unit)
 	dst.services.CheckConfiguration(f, inv)
 	dst.sockets.CheckLogSockets(f, inv)
@@ -174,7 +176,9 @@ func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.files.CheckFilesForStart(f, inv)
 	dst.network.Check(f, inv)
 	dst.processes.CheckAccounts(f, inv, dst.services.HasUnit())
-	services.CheckUnitForStart(f, inv, dst.services.Unit)
+	if !dst.machine.HasFencedCopy(inv.Workload) {
+		services.CheckUnitForStart(f, inv, dst.services.Unit)
+	}
 	services.CheckHardening(f, inv, dst.services.Unit)
 	dst.services.CheckConfiguration(f, inv)
 	machine.CheckWorker(f, dst.machine.Caps)

@@ -145,6 +145,10 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 			"process 700 (redis-server) may gain CAP_LINUX_IMMUTABLE, CAP_NET_BROADCAST", "CapabilityBoundingSet=CAP_LINUX_IMMUTABLE CAP_NET_BROADCAST"},
 		{"a worker that CRIU cannot restore under", nothing, func(p *target) { p.machine.Caps &^= machine.CapabilitySet("SYS_TIME", "MKNOD") }, "worker",
 			"the worker here lacks CAP_SYS_TIME (a service's clocks go on where they were, in a time namespace), CAP_MKNOD (", "CapabilityBoundingSet=CAP_SYS_TIME CAP_MKNOD to"},
+		{"a fenced copy in its unit", func(i *workerapi.Inventory) { i.Unit = "redis.service" }, func(p *target) {
+			p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Fenced}}
+			p.services.Unit.Cgroup, p.services.Unit.Runs = "/system.slice/redis.service", true
+		}, "name", "fenced", "drover rm redis --host beta"},
 		{"another machine has the address", withAddress, func(p *target) { p.network.Holders = []net.HardwareAddr{{2, 0, 0, 0, 0, 9}} }, "address", "answered for by 02:00:00:00:00:09, which is not alpha", "find who has it"},
 	} {
 		p := fitting()

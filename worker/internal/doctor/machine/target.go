@@ -30,6 +30,12 @@ func (dst *Target) stateOf(name string) (workload.State, bool) {
 	return dst.Workloads[i].State, true
 }
 
+// HasFencedCopy reports whether a copy of the workload was left here. CheckName refuses such a target.
+func (dst *Target) HasFencedCopy(name string) bool {
+	state, _ := dst.stateOf(name)
+	return state == workload.Fenced
+}
+
 // CheckName refuses a target that is the source itself, or has a living workload of the same name.
 func (dst *Target) CheckName(f *base.Findings, inv workerapi.Inventory) {
 	state, known := dst.stateOf(inv.Workload)
