@@ -249,7 +249,7 @@ func TestNext(t *testing.T) {
 		{"the source has", view(migration.Aborted, source(undone), target(held)), "target abort e7"},
 		{"a host without a session has nothing to undo", view(migration.Aborted, source(undone), targetIs(absent)), "record undone"},
 		{"a silent host is waited for", view(migration.Aborted, source(undone), targetIs(lost(0)), after(time.Minute)),
-			"target abort e7; note waiting for host b: gone; mend it"},
+			"target abort e7; note waiting for host b: gone; a has already taken w back; mend it"},
 
 		{"two silent hosts are waited for with one note", view(migration.Aborted, sourceIs(lost(0)), targetIs(lost(0)), after(time.Minute)),
 			"source abort e7; target abort e7; note waiting for host a: gone; mend it"},

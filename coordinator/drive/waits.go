@@ -7,6 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
+	workerapi "drover/worker/api"
 )
 
 // wait records what the migration waits for. The record also keeps the start time, for the next leader. If the reason
@@ -45,6 +46,9 @@ func (v *View) waitForHost(sides ...Side) []Action {
 			continue
 		}
 		why := reason.New(reason.WaitsForHost, "waiting for host %s: %v", s.Host, s.Trouble)
+		if m := v.Migration; m.Phase == migration.Aborted && v.Source.step() == workerapi.StepUndone {
+			why.Text += "; " + m.Source + " has already taken " + m.Workload + " back"
+		}
 		why.Since, why.Command = s.Lost, errs.NextOf(s.Trouble)
 		return v.waitOn(s.silent(), why)
 	}
