@@ -12,7 +12,9 @@ import (
 )
 
 // pairedGroups are the groups whose slices need about one core, because they wait much or do one thing at a time.
-var pairedGroups = []string{"chaos", "chaos-containers", "chaos-cold", "chaos-network", "failovers", "recoveries", "repeats", "year-faults"}
+var pairedGroups = []string{
+	"chaos", "chaos-containers", "chaos-cold", "chaos-network", "failovers", "recoveries", "repeats", "year", "year-faults",
+}
 
 // next returns the first slice that fits into the time, with a second if its group is paired, and the others that fit.
 func (l longRun) next(due []slice) (next, left []slice) {
