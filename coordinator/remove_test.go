@@ -10,9 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
+	"drover/coordinator/life"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -127,6 +130,29 @@ func TestARemovalWhoseAnswerIsLostSaysHowToEndIt(t *testing.T) {
 		if err := c.remove(api.RemoveOptions{Force: true}); err != nil || c.shows() != "nothing" {
 			t.Errorf("repeated, it leaves %s: %v", c.shows(), err)
 		}
+	})
+}
+
+func TestHealthNamesAStoppedServiceThatOnlyItsHostHasRemoved(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.runDB("alpha")
+		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
+		c.world.fail(fault{host: "alpha", call: "Remove", after: true, then: func() {
+			wait.Sleep(t.Context(), 3*life.Late)
+			if why := c.why(reason.WorkloadLost); why.Code != "" {
+				t.Errorf("while it is being removed: %s", why.Text)
+			}
+		}})
+		wantKind(t, "a lost reply", c.remove(api.RemoveOptions{}), errs.Unavailable)
+		c.awaitHealth("error; " + reason.WorkloadLost + " workload/redis")
+		if why := c.why(reason.WorkloadExited); why.Code != "" {
+			t.Errorf("its host cannot start it, and the advice is: %s", why.Command)
+		}
+		if err := c.remove(api.RemoveOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitHealth("ok")
 	})
 }
 

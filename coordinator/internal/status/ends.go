@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
@@ -47,6 +48,21 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 		why.Command += "; drover stop " + w.Name + " leaves it stopped"
 	}
 	return why
+}
+
+// ownerHasForgotten reports whether the host on which a workload has ended has nothing of it any more, and so cannot start
+// it. A removal or a release leaves that state if the host's reply is lost, or the leader ends before recording it.
+func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
+	hasReported := w.Life == record.Exited || w.Life == record.Lost && w.End != nil
+	if !hasReported || w.FilesUnsure || w.End.IsCarried() || w.Spec.Traits().Transient || v.fleet.Silent(w.Owner, now) {
+		return false
+	}
+	isReportNew := v.fleet.Report(w.Owner).At.Sub(w.Since) > life.Late
+	if _, has := v.fleet.Status(w.Owner, w.Name); has || !isReportNew || v.IsBusy(w.Name) {
+		return false
+	}
+	latest, err := v.node.Workload(w.Name) // a removal may have ended since w was read
+	return err == nil && latest.Epoch == w.Epoch
 }
 
 // StartCarried is the advice for a member whose compose project carries it.

@@ -99,6 +99,11 @@ func whyLost(w record.Workload, unknown bool) reason.Reason {
 	if !unknown || !w.FilesUnsure {
 		return Lost(w)
 	}
+	return whyForgotten(w)
+}
+
+// whyForgotten says that a host has nothing of a workload that has ended there.
+func whyForgotten(w record.Workload) reason.Reason {
 	why := Missing(w)
 	why.Since = w.Since
 	return why.WithCommand("%s", ForgetOrRenew(w.Name))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -109,6 +110,9 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 		if len(out.Reasons) > 0 && out.Reasons[0].Code == reason.HostSilent {
 			out.Reasons[0].Command = resolveFirst(w.Migration)
 		}
+	case v.ownerHasForgotten(w, now):
+		out.Reasons = slices.DeleteFunc(out.Reasons, func(r reason.Reason) bool { return r.Code == reason.WorkloadLost })
+		out.Reasons = append(out.Reasons, v.orRecover(w, whyForgotten(w)))
 	case out.Status.State == workload.Exited:
 		out.Reasons = append(out.Reasons, whyExited(w, out.Status, out.Newest != nil))
 	case out.Status.State == workload.Stopped:
