@@ -10,7 +10,7 @@ import (
 // noteLosses remembers the doctor's warnings of state that a workload's points would lack, for the answer to Protect.
 func (pr *Protector) noteLosses(name string, findings []workerapi.Finding) {
 	losses := slices.DeleteFunc(slices.Clone(findings), func(f workerapi.Finding) bool {
-		return f.Grade != workerapi.Warning || !slices.Contains([]string{"semaphores", "message queues", "shm", checkFilesOnly}, f.Check)
+		return f.Grade != workerapi.Warning || !slices.Contains([]string{"semaphores", "message queues", "shm", "data", checkFilesOnly}, f.Check)
 	})
 	for i, f := range losses {
 		losses[i].Mend = advice.ForSnapshot(f.Mend)

@@ -3,31 +3,37 @@ package programs
 import (
 	"strings"
 	"testing"
+
+	"drover/internal/errs"
 )
 
 // tallyService keeps its state beside its code, and has no file open for long. It runs as root, so nothing shows that
 // the directory needs a volume. At SIGTERM it saves as many bytes as /run/tally.size says.
 const tallyService = `mkdir /opt/tally; echo 5 >/run/tally.size; cat >/opt/tally/app.py <<'END'
-import os, signal
+import os, signal, sys
 here = os.path.dirname(__file__)
+own = here + "/" + sys.argv[1]
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-os.makedirs(here + "/n", exist_ok=True)
-n = len(os.listdir(here + "/n"))
-while not signal.sigtimedwait([signal.SIGTERM], 0.1):
+os.makedirs(own, exist_ok=True)
+n = len(os.listdir(own))
+while not signal.sigtimedwait([signal.SIGTERM], 0.2):
     n += 1
-    os.symlink("x", f"{here}/n/{n}")
+    open(f"{own}/{n}", "w").close()
 open(here + "/saved", "w").write("x" * int(open("/run/tally.size").read()))
 END
-printf '%s\n' [Service] 'ExecStart=python3 /opt/tally/app.py' >/etc/systemd/system/tally.service
+printf '%s\n' [Service] 'ExecStart=python3 /opt/tally/app.py n' >/etc/systemd/system/tally.service
+printf '%s\n' [Service] 'ExecStart=python3 /opt/tally/app.py m' >/etc/systemd/system/twin.service
 `
+
+// hasNoGap checks the numbered files of tally and its twin.
+const hasNoGap = `for dir in /opt/tally/?; do ls $dir | sort -n | awk '$1 != NR { print "entry", NR, "is missing"; exit 1 }' || exit; done`
 
 func TestWhatAServiceWritesBesideItsCodeMovesAlong(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, tallyService+"systemctl start tally")
 	on(t, s.Beta, tallyService)
-	soon(t, s.Alpha, "test -L /opt/tally/n/1")
+	soon(t, s.Alpha, "test -e /opt/tally/n/1")
 	s.Do(t, "adopt", "tally", "--unit", "tally", "--host", "alpha")
-	const hasNoGap = `ls /opt/tally/n | sort -n | awk '$1 != NR { print "entry", NR, "is missing"; exit 1 }'`
 
 	s.Move(t, "tally", "beta")
 	on(t, s.Beta, hasNoGap)
@@ -42,7 +48,48 @@ func TestWhatAServiceWritesBesideItsCodeMovesAlong(t *testing.T) {
 		t.Fatalf("the move advises no volume: %s", a)
 	}
 	on(t, s.Alpha, hasSavedMuch+hasNoGap)
+	soon(t, s.Alpha, "find /opt/tally/n -type f -newermt \"$(systemctl show -P ExecMainStartTimestamp tally) 2 seconds\" | grep -q .")
+	if a := s.Ask(t, "doctor", "tally", "--to", "beta"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally/n/", "--volume /opt/tally`") {
+		t.Fatalf("the doctor lets it go on with beta's old files: %s", a)
+	}
+	if a := s.Ask(t, "protect", "tally", "--every", "1h"); !hasAll(a.String(), "--volume /opt/tally`") {
+		t.Errorf("nothing says that its points lack its files: %s", a)
+	}
+	s.Do(t, "unprotect", "tally")
 	s.Do(t, "update", "tally", "--volume", "/opt/tally")
 	s.Move(t, "tally", "beta", "--mode", "cold")
 	on(t, s.Beta, hasSavedMuch+hasNoGap)
+}
+
+func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, tallyService+"systemctl start tally twin")
+	on(t, s.Beta, tallyService)
+	soon(t, s.Alpha, "test -e /opt/tally/n/2 -a -e /opt/tally/m/2")
+	for _, name := range []string{"tally", "twin"} {
+		s.Do(t, "adopt", name, "--unit", name, "--host", "alpha")
+	}
+	s.Do(t, "drain", "alpha", "--to", "beta", "--probation", "500ms")
+	on(t, s.Beta, "systemctl is-active tally && systemctl is-active twin && "+hasNoGap)
+
+	t.Log("a target on which another service uses the directory is refused")
+	s.Do(t, "uncordon", "alpha")
+	on(t, s.Alpha, `printf '%s\n' [Service] WorkingDirectory=/opt/tally 'ExecStart=sleep 1d' >/etc/systemd/system/idle.service; systemctl start idle`)
+	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "idle.service") {
+		t.Fatalf("they would go on with alpha's old files: %s", a)
+	}
+}
+
+func TestASandboxNeedsItsWritableSettingsOnTheTarget(t *testing.T) {
+	s := unitCluster(t)
+	const unit = `printf '%s\n' [Service] User=daemon ProtectSystem=strict ReadWritePaths=/etc/kiosk 'ExecStart=sleep 1d' >/etc/systemd/system/kiosk.service; `
+	on(t, s.Alpha, unit+"install -d -o daemon -m 700 /etc/kiosk; echo 1 >/etc/kiosk/state; systemctl start kiosk")
+	on(t, s.Beta, unit)
+	s.Do(t, "adopt", "kiosk", "--unit", "kiosk", "--host", "alpha")
+	if a := s.Ask(t, "doctor", "kiosk", "--to", "beta"); !a.Is(errs.Refused) || !hasAll(a.String(), "needs /etc/kiosk") {
+		t.Fatalf("systemd could not make its sandbox on beta: %s", a)
+	}
+	on(t, s.Beta, "mkdir /etc/kiosk")
+	s.Move(t, "kiosk", "beta")
+	on(t, s.Beta, "test $(stat -c %U:%a /etc/kiosk) = daemon:700 -a -s /etc/kiosk/state")
 }

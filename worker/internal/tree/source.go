@@ -92,8 +92,8 @@ type SourceFiles interface {
 // SentStartFiles are the start files that the target has got while the tree was running.
 type SentStartFiles interface {
 	// Refresh reads what has been written since, and reports whether the target lacks any of it. It fails if that cannot
-	// come along. Call it when the tree is frozen or stopped.
-	Refresh() (changed bool, err error)
+	// come along. Call it when the tree is frozen, or in a cold move stopped.
+	Refresh(isCold bool) (changed bool, err error)
 	// Send has the target at the other end of conn install the refreshed files.
 	Send(conn io.ReadWriter) error
 }

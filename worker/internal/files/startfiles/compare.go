@@ -24,7 +24,7 @@ type Change struct {
 // Difference is what would make one root on this host equal to another host's.
 type Difference struct {
 	Root    Root
-	Changes []Change // sorted by path
+	Changes []Change // sorted by path, but directories are removed last, from the innermost on
 	// Obstacle says why the changes cannot be made, or is "".
 	Obstacle string
 }
@@ -61,13 +61,18 @@ func changes(have, want []File) (all []Change) {
 		}
 		byPath[f.Path] = c
 	}
+	var emptied []Change
 	for _, at := range slices.Sorted(maps.Keys(byPath)) {
-		c := byPath[at]
-		if !c.From.Equal(c.To) && !(c.From.Shipped && c.To.Shipped) && (c.To.Exists() || !c.From.Mode.IsDir()) {
+		switch c := byPath[at]; {
+		case c.From.Equal(c.To), c.From.Shipped && c.To.Shipped:
+		case c.To.Exists() || !c.From.Mode.IsDir():
 			all = append(all, c)
+		case ApplicationDir(at) != "" && at != have[0].Path: // it may be a lock; elsewhere it may be a package's
+			emptied = append(emptied, c)
 		}
 	}
-	return all
+	slices.Reverse(emptied)
+	return append(all, emptied...)
 }
 
 func (h Host) obstacle(d Difference) string {
@@ -82,7 +87,9 @@ func (h Host) obstacle(d Difference) string {
 		return "the unit is masked here"
 	case Within(h.Volumes, d.Root.Path):
 		return "it is in a volume of another service here"
-	case slices.ContainsFunc(d.Changes, func(c Change) bool { return c.From.Mode != 0 && c.From.Mode.IsDir() != c.To.Mode.IsDir() }):
+	case slices.ContainsFunc(d.Changes, func(c Change) bool {
+		return c.From.Mode != 0 && c.To.Exists() && c.From.Mode.IsDir() != c.To.Mode.IsDir()
+	}):
 		return "one host has a directory there, and the other a file"
 	}
 	return ""
@@ -91,7 +98,7 @@ func (h Host) obstacle(d Difference) string {
 // Paths returns the paths of the files that differ.
 func (d Difference) Paths() (paths []string) {
 	for _, c := range d.Changes {
-		if !c.To.Mode.IsDir() || len(d.Changes) == 1 {
+		if !c.To.Mode.IsDir() || c.From.Exists() || len(d.Changes) == 1 {
 			paths = append(paths, c.To.Path)
 		}
 	}
@@ -100,7 +107,7 @@ func (d Difference) Paths() (paths []string) {
 
 // UndoesEdit reports whether a change replaces what somebody has written here after the other host's version was.
 func (h Host) UndoesEdit(c Change) bool {
-	return c.From.Exists() && !c.From.Shipped && c.From.Modified.After(c.To.Modified) &&
+	return c.From.Exists() && !c.From.Mode.IsDir() && !c.From.Shipped && c.From.Modified.After(c.To.Modified) &&
 		!(strings.HasPrefix(c.From.Path, "/etc/") && configuration.Host{Root: h.Root}.WasInstalling(c.From.Modified))
 }
 

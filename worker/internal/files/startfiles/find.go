@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"drover/worker/internal/files/configuration"
 )
@@ -50,19 +49,6 @@ var (
 
 // ApplicationDir returns the directory of the application that a path belongs to, such as /opt/shop, or "".
 func ApplicationDir(at string) string { return application().FindString(at) }
-
-// Data returns the files in an application's directory that look like data: databases, and other files than code and
-// settings that were written after a time.
-func (r Root) Data(after time.Time) (paths []string) {
-	for _, f := range r.Files {
-		isDatabase := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, path.Ext(f.Path))
-		if f.Path != r.Path && ApplicationDir(f.Path) != "" && f.Mode.IsRegular() && f.Mode&0o111 == 0 &&
-			(isDatabase || f.Modified.After(after) && !readAtStart().MatchString(f.Path)) {
-			paths = append(paths, f.Path)
-		}
-	}
-	return paths
-}
 
 // JobsData returns the directories that jobs name, and whose files stay on this host.
 func (h Host) JobsData(s Set) (dirs []File) {

@@ -92,7 +92,7 @@ type entry struct {
 }
 
 // list returns the files, links and directories at a root, without those of other file systems, and their size.
-func (h Host) list(root string) (all []entry, bytes int64, err error) {
+func (h Host) list(root string, skips func(string) bool) (all []entry, bytes int64, err error) {
 	device := func(info fs.FileInfo) uint64 { return statOf(info).Dev }
 	err = filepath.Walk(h.Root+root, func(at string, info fs.FileInfo, err error) error {
 		switch at = strings.TrimPrefix(at, h.Root); {
@@ -101,9 +101,9 @@ func (h Host) list(root string) (all []entry, bytes int64, err error) {
 			return err
 		case len(all) == mostSummed:
 			return fs.SkipAll
-		case at != root && info.IsDir() && (h.skips(at) || device(info) != device(all[0])):
+		case at != root && info.IsDir() && (skips(at) || device(info) != device(all[0])):
 			return fs.SkipDir
-		case (at == root || !h.skips(at)) && info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0:
+		case (at == root || !skips(at)) && info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0:
 			if all = append(all, entry{at, info}); !info.IsDir() {
 				bytes += info.Size()
 			}
@@ -115,7 +115,7 @@ func (h Host) list(root string) (all []entry, bytes int64, err error) {
 
 // root reads one root. If summed is set, or the root cannot be carried, it only sums it up.
 func (r *reader) root(at string, summed bool) Root {
-	all, bytes, err := r.list(at)
+	all, bytes, err := r.list(at, r.skips)
 	switch {
 	case err != nil:
 		return r.sumUp(at, all, unreadable)

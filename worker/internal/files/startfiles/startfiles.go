@@ -76,7 +76,7 @@ func (f File) Exists() bool { return f.Sum != "" }
 
 // Equal reports whether a program would find no difference between two files.
 func (f File) Equal(o File) bool {
-	return f.Sum == o.Sum && (!f.Mode.IsRegular() || f.Mode == o.Mode && f.User.is(o.User) && f.Group.is(o.Group))
+	return f.Sum == o.Sum && (f.Mode.Type() == fs.ModeSymlink || f.Mode == o.Mode && f.User.is(o.User) && f.Group.is(o.Group))
 }
 
 // Outline returns the set without the contents of its files.

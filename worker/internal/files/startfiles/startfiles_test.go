@@ -2,6 +2,7 @@ package startfiles
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path"
 	"slices"
@@ -185,5 +186,38 @@ func TestChangesSinceASetWasReadAreFound(t *testing.T) {
 				t.Errorf("the changes are %q, and the host still differs in %+v", paths, h.Compare(now.Roots))
 			}
 		})
+	}
+}
+
+func TestAnApplicationsDirectoriesBecomeAsOnTheSource(t *testing.T) {
+	source, target := hostWith(t, shopFiles), hostWith(t, shopFiles)
+	if err := errors.Join(os.Chmod(source.Root+"/opt/shop/lib", 0o700), os.MkdirAll(target.Root+"/opt/shop/locks/order", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	source.Read(source.Find(shop)).WriteInto(target.Root)
+	if info, err := os.Stat(target.Root + "/opt/shop/lib"); err != nil || info.Mode().Perm() != 0o700 {
+		t.Errorf("a directory has kept its mode: %v", err)
+	}
+	if len(target.Missing([]string{"/opt/shop/locks"})) == 0 {
+		t.Error("a directory that the source lacks has stayed")
+	}
+}
+
+func TestDataBesideCodeIsFound(t *testing.T) {
+	h, started := hostWith(t, shopFiles), time.Now().Add(-time.Hour)
+	for name, age := range map[string]time.Duration{"orders.json": 0, "new.py": 0, "access.log": 0, "logo.png": 2 * time.Hour, "stock.db": 2 * time.Hour} {
+		at := h.Root + "/opt/shop/" + name
+		if err := errors.Join(os.WriteFile(at, nil, 0o644), os.Chtimes(at, time.Time{}, time.Now().Add(-age))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := h.DataIn([]string{"/opt/shop"}, started)
+	want := [][]string{{"/opt/shop/orders.json", "/opt/shop/stock.db"}, {"/opt/shop/access.log"}}
+	if diff := cmp.Diff(want, [][]string{d.Sample.Paths(), d.Logs}); diff != "" || len(h.Compare(d.Sample.Roots)) > 0 {
+		t.Errorf("the sample differs from its own host, or: %s", diff)
+	}
+	os.WriteFile(h.Root+"/opt/shop/stock.db", []byte("1"), 0o644)
+	if got := h.DataIn([]string{"/opt/shop"}, started).Sample.NewSince(d.Sample); !slices.Equal(got, []string{"/opt/shop/stock.db"}) {
+		t.Errorf("written since: %q", got)
 	}
 }

@@ -20,8 +20,8 @@ import (
 // draftName is the name of a file until it is complete. No wildcard of a configuration matches it.
 const draftName = ".drover-draft~"
 
-// Write atomically and durably puts a file in its place, or removes what is there if f is absent. It leaves a directory
-// as it is if that exists, and removes one only if it is empty.
+// Write atomically and durably puts a file in its place, or removes what is there if f is absent. A directory that
+// exists only gets f's owner and mode, and one is removed only if it is empty.
 func (h Host) Write(f File) error {
 	dir, err := h.open(path.Dir(f.Path), os.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
@@ -40,6 +40,8 @@ func (h Host) Write(f File) error {
 			err = os.Rename(draft, at)
 		}
 		_ = os.Remove(draft)
+	} else {
+		err = h.SetOwnerAndMode(f)
 	}
 	if errno := unix.Errno(0); errors.As(err, &errno) {
 		err = errno // without the path in /proc

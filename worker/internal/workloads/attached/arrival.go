@@ -86,7 +86,7 @@ func (s service) uses(d startfiles.Difference) bool {
 // with a later bundle.
 func (c *Controller) installLocked(ctx context.Context, s *state, r records.Record, b Bundle) error {
 	all, err := c.plan(ctx, r.Spec, b, r.Migration == "")
-	if err != nil {
+	if err = cmp.Or(err, checkData(r.Spec, b, all)); err != nil {
 		return err
 	}
 	h, a := c.files(), cmp.Or(s.Arrival, &arrival{Began: time.Now().UTC(), Migration: r.Migration, Epoch: r.Epoch})
@@ -285,7 +285,7 @@ func (c *Controller) setAside(s *state, changes []startfiles.Change) error {
 	var own []startfiles.File
 	seen := map[string]bool{}
 	for _, ch := range changes {
-		if !seen[ch.From.Path] && ch.From.Exists() && !s.Sent.Has(ch.From) {
+		if !seen[ch.From.Path] && ch.From.Exists() && !ch.From.Mode.IsDir() && !s.Sent.Has(ch.From) {
 			own = append(own, ch.From)
 		}
 		seen[ch.From.Path] = true

@@ -33,6 +33,8 @@ type Bundle struct {
 	Project string         `json:"project,omitempty"` // of compose; all its containers bring its files
 	Files   startfiles.Set `json:"files,omitzero"`
 	Jobs    []jobs.Job     `json:"jobs,omitempty"`
+	// Data is a sample of the data beside the workload's code. Only moves have it; see data.go.
+	Data startfiles.Set `json:"data,omitzero"`
 }
 
 func (b Bundle) isEmpty() bool { return len(b.Files.Roots)+len(b.Jobs) == 0 }
@@ -45,7 +47,7 @@ func parseBundle(text []byte) (b Bundle, err error) {
 	for _, j := range b.Jobs {
 		err = cmp.Or(err, j.Validate())
 	}
-	return b, cmp.Or(err, b.Files.Validate())
+	return b, cmp.Or(err, b.Files.Validate(), b.Data.Validate())
 }
 
 // Controller looks after the start files and jobs of a host's workloads. It takes no workload's lock. A nil Controller,
@@ -84,6 +86,8 @@ type state struct {
 	saved        []byte         // what its file has
 	sending      startfiles.Set // becomes Sent when the workload leaves; a move that fails leaves no other copy
 	sentBy       migration.ID   // of sending
+	sentData     startfiles.Set // the sample that went with sending
+	search       dataSearch     // which has found sentData
 	ports        []int          // on which the doctor last saw the workload listen
 	isRestoring  bool
 	unitsStopped bool      // since the jobs were switched off, or the worker has started

@@ -65,6 +65,9 @@ func TestADifferenceOutlastsTheWorkerUntilItIsSettled(t *testing.T) {
 	if got := worker().Reconcile(t.Context()); err != nil || len(got) != 1 || got[0].Code != reason.StartFilesDiffer || string(kept) != "new" {
 		t.Errorf("the problems are %+v, and the former owner's file has %q: %v", got, kept, err)
 	}
+	if left := c.all["db"].unsettled(workload.Spec{Volumes: []workload.Volume{{Host: "/etc/no-such-service"}}}); len(left) > 0 {
+		t.Errorf("a volume does not settle %+v", left)
+	}
 	if os.RemoveAll(dir); len(worker().Reconcile(t.Context())) > 0 {
 		t.Error("it is still a problem")
 	}

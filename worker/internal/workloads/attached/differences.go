@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/state/records"
 )
@@ -23,6 +24,13 @@ const compareShare = 100
 
 func (s *state) hasDifferences() bool {
 	return len(s.Differs.Roots)+len(s.Differs.Needs)+len(s.Late) > 0
+}
+
+// unsettled returns the roots that differ, without those that the workload has made volumes since.
+func (s *state) unsettled(spec workload.Spec) []startfiles.Root {
+	return slices.DeleteFunc(slices.Clone(s.Differs.Roots), func(root startfiles.Root) bool {
+		return slices.ContainsFunc(spec.Named(), func(v workload.Volume) bool { return startfiles.Within([]string{v.Host}, root.Path) })
+	})
 }
 
 func (c *Controller) differencesDir(s *state) string {
@@ -54,8 +62,14 @@ func (c *Controller) Leaving(ctx context.Context, r records.Record, id migration
 		}
 		s.Sent, s.Late, s.sentBy = s.sending, nil, ""
 		carried := slices.DeleteFunc(slices.Clone(s.Sent.Roots), func(root startfiles.Root) bool { return root.Stays != "" })
-		for _, d := range c.files(r.Spec.Volumes...).Compare(carried) {
+		h := c.files(r.Spec.Volumes...)
+		for _, d := range h.Compare(carried) {
 			s.Late = append(s.Late, d.Paths()...)
+		}
+		for _, root := range s.Sent.Roots {
+			if root.Stays != "" && slices.Contains(s.search.dirs, root.Path) {
+				s.Late = append(s.Late, h.DataIn([]string{root.Path}, s.search.after).Sample.NewSince(s.sentData)...)
+			}
 		}
 		if len(s.Late) > 0 {
 			c.log.Warn("start files were changed at the end of a move, and stay here", "workload", s.name, "files", s.Late)
@@ -78,7 +92,7 @@ func (c *Controller) differencesLocked(s *state) (problems []reason.Reason) {
 	case began.After(s.nextCompare):
 		h := c.files(r.Spec.Volumes...)
 		left := startfiles.Set{Needs: h.Missing(s.Differs.Needs)}
-		for _, d := range h.Compare(s.Differs.Roots) {
+		for _, d := range h.Compare(s.unsettled(r.Spec)) {
 			left.Roots = append(left.Roots, d.Root)
 		}
 		if s.Differs, s.nextCompare = left, began.Add(compareShare*time.Since(began)); !s.hasDifferences() {

@@ -8,10 +8,8 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"drover/internal/errs"
-	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
@@ -24,6 +22,7 @@ import (
 const (
 	jobsCheck  = "jobs"
 	filesCheck = "start files"
+	dataCheck  = "data" // the coordinators also show these to whoever protects the workload
 )
 
 // findings collects what the doctor says.
@@ -40,6 +39,12 @@ func (f *findings) add(check, fix, format string, args ...any) *workerapi.Findin
 	}
 	f.list = append(f.list, one)
 	return &f.list[len(f.list)-1]
+}
+
+// refuseMove adds a refusal that does not hold for restore points: a recovery with other files is better than none.
+func (f *findings) refuseMove(fix, format string, args ...any) {
+	one := f.add(filesCheck, fix, format, args...)
+	one.Verdict, one.Grade, one.InPoints = workerapi.NoGo, "", true
 }
 
 // addJobs says which jobs follow a workload, and which may need it and do not. At an adoption it leaves out
@@ -117,15 +122,11 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 		return nil, nil, err
 	}
 	f, b := findings{host: inv.Host}, c.bundle(s, v)
-	if f.addJobs(v, !r.Listed()); b.isEmpty() {
+	data := c.files(inv.Spec.Volumes...).DataIn(v.Applications, startOf(w.Pid, w.Started))
+	f.addJobs(v, !r.Listed())
+	f.addData(v, b.Files, data, c.here.Store.Others(w.Name))
+	if b.Data = data.Sample; b.isEmpty() {
 		return f.list, nil, nil
-	}
-	running, _ := proc.Stat(w.Pid) // the doctor notices a tree that has ended
-	for _, root := range b.Files.Roots {
-		if data := root.Data(time.Now().Add(-max(running.Age(), time.Since(cmp.Or(w.Started, time.Now()))))); len(data) > 0 {
-			f.add(filesCheck, "if it writes them, "+v.spec.AgainWith([]string{root.Path}),
-				"%s moves as code, only up to 4 MiB and with a longer pause if it changes; it may hold data: %s", root.Path, some(data))
-		}
 	}
 	for _, dir := range c.files(inv.Spec.Volumes...).JobsData(b.Files) {
 		fix := ""
@@ -162,6 +163,16 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 		left = s.Sent
 	}
 	c.mu.Unlock()
+	stale := checkData(spec, b, all)
+	if stale != nil {
+		f.refuseMove(errs.NextOf(stale), "%s", stale)
+	}
+	if inv.Options.Seated && !inv.Cold { // the sandbox is made before the start files come
+		named := startfiles.Named(strings.Join(inv.Hardening, " "))
+		if missing := h.Missing(slices.DeleteFunc(named, func(at string) bool { return !b.Files.Lists(at) })); len(missing) > 0 {
+			f.refuseMove("copy it from "+inv.Host+", as with rsync -a", "the sandbox of %s needs %s, which this host lacks", inv.Unit, some(missing))
+		}
+	}
 	var coming, newer []string
 	for _, d := range all {
 		if d.Obstacle != "" {
@@ -171,7 +182,9 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 			} else if d.Root.Summed {
 				fix += "; or, for it to move along, " + spec.AgainWith([]string{d.Root.Path})
 			}
-			f.add(filesCheck, fix, "a restart would read this host's %s, which is missing or differs, and is not replaced: %s", some(d.Paths()), d.Obstacle)
+			if stale == nil { // else that copy could replace newer data
+				f.add(filesCheck, fix, "the service would use this host's %s, which is missing or differs, and is not replaced: %s", some(d.Paths()), d.Obstacle)
+			}
 			equal = slices.DeleteFunc(equal, func(at string) bool { return at == d.Root.Path })
 			continue
 		}

@@ -39,7 +39,12 @@ func (c *Controller) Send(ctx context.Context, name string, id migration.ID, con
 		v, err := c.refreshLocked(ctx, s, r)
 		if err == nil {
 			sent = &sentBundle{c: c, spec: r.Spec, host: c.files(r.Spec.Volumes...), bundle: c.bundle(s, v)}
-			s.sending.Roots, s.sentBy, s.HandedBack = sent.bundle.Files.Outline().Roots, id, false
+			if r.Spec.FindVolumes {
+				sent.search = dataSearch{v.Applications, startOf(r.Pid, r.Started)}
+				sent.bundle.Data = sent.host.DataIn(sent.search.dirs, sent.search.after).Sample
+			}
+			sent.noteLocked(s)
+			s.sentBy, s.HandedBack = id, false
 		}
 		return err
 	})

@@ -157,6 +157,6 @@ func (c *Controller) bundle(s *state, v survey) Bundle {
 	}
 	// This host's version of what is not settled must not replace the right one elsewhere.
 	b.Files.Roots = slices.DeleteFunc(b.Files.Roots, func(root startfiles.Root) bool { return startfiles.Within(s.Differs.Paths(), root.Path) })
-	b.Files.Roots = append(b.Files.Roots, s.Differs.Roots...)
+	b.Files.Roots = append(b.Files.Roots, s.unsettled(v.spec)...)
 	return b
 }
