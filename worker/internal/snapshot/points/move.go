@@ -147,10 +147,15 @@ func (s *Store) takeOver(ctx context.Context, o offer, conn net.Conn) error {
 		return errs.New(errs.Conflict, "its own restore points of %s are leaving it", o.Workload).WithNext("try again")
 	}
 	defer k.handover.RUnlock()
+	receive := s.receiveMoved
 	if o.Packed {
-		return s.receivePacked(ctx, o, conn)
+		receive = s.receivePacked
 	}
-	return s.receiveMoved(ctx, o, conn)
+	err := receive(ctx, o, conn)
+	if err != nil {
+		k.removeRemainsAfter(s.keepRemains)
+	}
+	return err
 }
 
 // receiveMoved keeps a point that another host has kept until now. It lies beside the sides, as an older one does.

@@ -167,6 +167,7 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 		if errs.KindOf(err) != errs.Unavailable || errors.Is(err, repository.ErrDamaged) {
 			k.history.prune(s.ctx, repository.Pruning{})
 		}
+		k.removeRemainsAfter(fetchResumesWithin)
 		return errs.Wrap(asDamage(err), "fetch the restore point of %s from %s", name, from.Target)
 	}
 	s.mu.Lock()

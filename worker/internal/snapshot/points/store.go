@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -38,6 +39,8 @@ type Store struct {
 	// write marks a point complete on the disk. It is writePoint, except in tests.
 	write    func(dir string, p workerapi.Point) error
 	verifier verifier
+	// keepRemains is resumesWithin, except in tests.
+	keepRemains time.Duration
 
 	noting sync.Mutex // held while a workload's history.json is written; taken before mu
 
@@ -82,6 +85,8 @@ type kept struct {
 	// progress.
 	waiting int
 	stop    context.CancelFunc
+	// stopRemoval cancels the last removeRemainsAfter. It may be nil.
+	stopRemoval context.CancelFunc
 }
 
 // newKept returns the empty state of a workload's points. It does not touch the disk.
@@ -113,7 +118,7 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "make the directory of restore points: %w", err)
 	}
-	s := &Store{dir: dir, log: log, all: map[string]*kept{}, write: writePoint}
+	s := &Store{dir: dir, log: log, all: map[string]*kept{}, write: writePoint, keepRemains: resumesWithin}
 	s.verifier = verifier{s: s}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	names, err := os.ReadDir(dir)
@@ -124,7 +129,7 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 		if n.IsDir() && workload.ValidName("service", n.Name()) == nil {
 			k := s.of(n.Name())
 			k.load()
-			_ = unix.Rmdir(k.dir) // it is empty if a crash has cut the first point short, and nobody would drop it
+			k.removeRemains()
 		} else if strings.HasPrefix(n.Name(), droppedPrefix) {
 			s.remove(filepath.Join(dir, n.Name()))
 		}
