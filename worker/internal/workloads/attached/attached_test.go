@@ -57,18 +57,25 @@ func TestADifferenceOutlastsTheWorkerUntilItIsSettled(t *testing.T) {
 	key := startfiles.File{Path: "/etc/no-such-service/key", Sum: "1", Mode: 0o600, Content: []byte("new")}
 	key.User.ID, key.Group.ID = os.Getuid(), os.Getgid()
 	c := worker()
-	err = c.change("db", func(s *state) error {
+	differ := func(s *state) error {
 		return c.noteDifferencesLocked(s, startfiles.Set{Roots: []startfiles.Root{{Path: key.Path, Files: []startfiles.File{key}}}})
-	})
+	}
+	err = c.change("db", differ)
 	dir := store.Home("db") + "/differences"
 	kept, _ := os.ReadFile(dir + key.Path)
 	if got := worker().Reconcile(t.Context()); err != nil || len(got) != 1 || got[0].Code != reason.StartFilesDiffer || string(kept) != "new" {
 		t.Errorf("the problems are %+v, and the former owner's file has %q: %v", got, kept, err)
 	}
-	if left := c.all["db"].unsettled(workload.Spec{Volumes: []workload.Volume{{Host: "/etc/no-such-service"}}}); len(left) > 0 {
-		t.Errorf("a volume does not settle %+v", left)
-	}
 	if os.RemoveAll(dir); len(worker().Reconcile(t.Context())) > 0 {
 		t.Error("it is still a problem")
+	}
+
+	if err := c.change("db", differ); err != nil {
+		t.Fatal(err)
+	}
+	store.Put(records.Record{Spec: workload.Spec{Name: "db", Volumes: []workload.Volume{{Host: "/etc/no-such-service"}}}, State: workload.Running, Boot: "now"})
+	got := c.Reconcile(t.Context())
+	if kept, _ = os.ReadFile(dir + key.Path); len(got) > 0 || string(kept) != "new" {
+		t.Errorf("once it is in a volume, the problems are %+v, and the former owner's file has %q", got, kept)
 	}
 }

@@ -89,10 +89,12 @@ func (c *Controller) differencesLocked(s *state) (problems []reason.Reason) {
 		s.Differs, s.Late = startfiles.Set{}, nil
 	case r.State == records.Gone: // its next host has been told
 		s.Differs = startfiles.Set{}
+	case len(s.unsettled(r.Spec))+len(s.Differs.Needs) == 0: // the former owner's versions stay
+		s.Differs = startfiles.Set{}
 	case began.After(s.nextCompare):
 		h := c.files(r.Spec.Volumes...)
 		left := startfiles.Set{Needs: h.Missing(s.Differs.Needs)}
-		for _, d := range h.Compare(s.unsettled(r.Spec)) {
+		for _, d := range h.Compare(s.Differs.Roots) {
 			left.Roots = append(left.Roots, d.Root)
 		}
 		if s.Differs, s.nextCompare = left, began.Add(compareShare*time.Since(began)); !s.hasDifferences() {
@@ -102,7 +104,7 @@ func (c *Controller) differencesLocked(s *state) (problems []reason.Reason) {
 	if !s.hasDifferences() {
 		_ = os.Remove(dir) // unless it has copies, which may be the last ones
 	}
-	if paths := append(s.Differs.Paths(), s.Differs.Needs...); len(paths) > 0 {
+	if paths := append((startfiles.Set{Roots: s.unsettled(r.Spec)}).Paths(), s.Differs.Needs...); len(paths) > 0 {
 		problems = append(problems, reason.New(reason.StartFilesDiffer, "%s would not restart as it ran before: these differ or are missing here: %s", s.name, some(paths)).
 			WithCommand("copy them from its former host; or, if this host's are right, remove %s there", dir))
 	}
