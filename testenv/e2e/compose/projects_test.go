@@ -1,8 +1,11 @@
 package compose
 
 import (
+	"strings"
 	"testing"
 
+	"drover/internal/model/reason"
+	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )
 
@@ -80,7 +83,7 @@ func (p project) lives(t *testing.T) {
 	s.works("the way back", alpha, "2 two")
 
 	s.Do(t, "protect", p.name, "--every", "1h", "--to", "beta", "--offsite", bucket, "--offsite-every", "1s")
-	s.sh(alpha, "systemctl restart docker")
+	s.restartDocker(alpha)
 	s.works("a restart of dockerd", alpha, "2 two")
 
 	s.reboot(alpha)
@@ -101,4 +104,18 @@ func (p project) lives(t *testing.T) {
 
 	fixture.Check(t, alpha.PowerOn(t.Context()))
 	s.sh(alpha, `systemctl start docker; docker compose up -d || docker ps --all --quiet | xargs -r docker start || true; test -z "$(docker ps --quiet)"`)
+}
+
+// restartDocker restarts dockerd. That may start a container before the one whose network it joins, and then leaves it
+// down (moby issue 50326). Health must say so, and its advice must help.
+func (s *site) restartDocker(m *cluster.Member) {
+	s.t.Helper()
+	s.sh(m, "systemctl restart docker")
+	const tooEarly = `docker ps -aq -f status=exited | xargs -r docker inspect -f '{{.Name}} {{.State.Error}}' | awk '/cannot join network/ { print substr($1, 2) }'`
+	for name := range strings.FieldsSeq(s.sh(m, tooEarly)) {
+		if p := s.AwaitProblem(s.t, reason.ServiceDown, m.Name); !strings.Contains(p.Command, "drover start "+name) {
+			s.t.Fatalf("dockerd has not started %s, and health says: %s → %s", name, p.Text, p.Command)
+		}
+		s.t.Log(s.Do(s.t, "start", name))
+	}
 }
