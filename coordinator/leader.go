@@ -57,7 +57,6 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.fleet = fleet.New(ctx, n, c.members, c.cfg.Workers, time.Now())
 	l.status = status.New(n, l.fleet)
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
-	l.status.IsBusy = l.lifecycle.IsBusy
 	l.moves = moves.New(n, c.members, l.fleet, l.status, l.lifecycle)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
 	l.preparation = preparation.New(n, l.fleet, l.discovery.Rules, l.status.Invalidate)

@@ -12,9 +12,6 @@ func (l *Lifecycle) Starting(name string) (release func(), err error) {
 	return release, nil
 }
 
-// IsBusy reports whether a workload is claimed by Starting.
-func (l *Lifecycle) IsBusy(name string) bool { return l.starts.Taken(name) }
-
 // Admitting claims a workload while its move is recorded. The record refuses changes to a workload that moves, so it
 // would miss the outcome of an order that the host has carried out already.
 func (l *Lifecycle) Admitting(name string) (release func(), err error) {

@@ -3,11 +3,12 @@ package lifecycle
 import (
 	"testing"
 
+	"drover/coordinator/internal/status"
 	"drover/internal/errs"
 )
 
 func TestOneOrderAtATimeStartsAWorkload(t *testing.T) {
-	l := New(nil, nil, nil)
+	l := New(nil, nil, status.New(nil, nil))
 	release, err := l.Starting("web")
 	if err != nil {
 		t.Fatal(err)

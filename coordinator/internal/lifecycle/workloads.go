@@ -37,7 +37,9 @@ type Lifecycle struct {
 
 // New returns the Lifecycle for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
-	return &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1)}
+	l := &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1)}
+	v.IsBusy = l.starts.Taken
+	return l
 }
 
 // Start first records the workload, which reserves its name and owner, and then tells the host to start it.

@@ -33,7 +33,7 @@ type Status struct {
 		HostReasons(record.Host) []reason.Reason
 	}
 	OwnCopies func(host string) []reason.Reason // may be nil
-	IsBusy    func(workload string) bool        // an order for it is under way
+	IsBusy    func(workload string) bool        // an order for it is under way; set by lifecycle.New
 
 	node  *base.Node
 	fleet *fleet.Fleet
