@@ -74,10 +74,23 @@ func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {
 
 	t.Log("a target on which another service uses the directory is refused")
 	s.Do(t, "uncordon", "alpha")
-	on(t, s.Alpha, `printf '%s\n' [Service] WorkingDirectory=/opt/tally 'ExecStart=sleep 1d' >/etc/systemd/system/idle.service; systemctl start idle`)
-	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "idle.service") {
+	on(t, s.Alpha, `printf '%s\n' [Service] 'ExecStart=python3 /opt/tally/app.py i' >/etc/systemd/system/third.service; systemctl start third`)
+	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "third.service") {
 		t.Fatalf("they would go on with alpha's old files: %s", a)
 	}
+
+	t.Log("a volume of only one of them neither replaces that service's files, nor lets the other leave alone")
+	s.Do(t, "update", "tally", "--volume", "/opt/tally")
+	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "would replace /opt/tally/app.py") {
+		t.Fatalf("the volume would replace the files of a running program: %s", a)
+	}
+	on(t, s.Alpha, "systemctl stop third")
+	s.Do(t, "label", "service", "tally", "twin", "drover/set-")
+	if a := s.Ask(t, "migrate", "twin", "--to", "alpha"); !a.Is(errs.Refused) {
+		t.Fatalf("twin would arrive without its files: %s", a)
+	}
+	s.Move(t, "twin", "alpha", "--with", "tally")
+	on(t, s.Alpha, hasNoGap)
 }
 
 func TestASandboxNeedsItsWritableSettingsOnTheTarget(t *testing.T) {

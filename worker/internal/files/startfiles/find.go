@@ -50,6 +50,19 @@ var (
 // ApplicationDir returns the directory of the application that a path belongs to, such as /opt/shop, or "".
 func ApplicationDir(at string) string { return application().FindString(at) }
 
+// ScriptOf returns the first argument of an interpreter that is no option, or "".
+func ScriptOf(command []string) string {
+	if len(command) == 0 || !interpreter().MatchString(path.Base(command[0])) {
+		return ""
+	}
+	for _, arg := range command[1:] {
+		if !strings.HasPrefix(arg, "-") {
+			return arg
+		}
+	}
+	return ""
+}
+
 // JobsData returns the directories that jobs name, and whose files stay on this host.
 func (h Host) JobsData(s Set) (dirs []File) {
 	roots := s.Paths()

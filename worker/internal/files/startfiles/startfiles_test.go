@@ -3,6 +3,7 @@ package startfiles
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -219,5 +220,28 @@ func TestDataBesideCodeIsFound(t *testing.T) {
 	os.WriteFile(h.Root+"/opt/shop/stock.db", []byte("1"), 0o644)
 	if got := h.DataIn([]string{"/opt/shop"}, started).Sample.NewSince(d.Sample); !slices.Equal(got, []string{"/opt/shop/stock.db"}) {
 		t.Errorf("written since: %q", got)
+	}
+	later := time.Now().Add(time.Hour)
+	os.Chtimes(h.Root+"/opt/shop/orders.json", later, later)
+	if got := h.DataIn([]string{"/opt/shop"}, later.Add(time.Hour)).Sample.Paths(); !slices.Equal(got, want[0]) {
+		t.Errorf("after a restart, the data is %q", got)
+	}
+}
+
+// BenchmarkDataIn measures what the search of a directory adds to a pause.
+func BenchmarkDataIn(b *testing.B) {
+	for _, files := range []int{mostSummed / 10, mostSummed} {
+		b.Run(fmt.Sprint(files), func(b *testing.B) {
+			h := Host{Root: b.TempDir()}
+			for i := range files {
+				at := fmt.Sprintf("%s/opt/shop/node_modules/%d/%d.js", h.Root, i/50, i)
+				if err := errors.Join(os.MkdirAll(path.Dir(at), 0o755), os.WriteFile(at, nil, 0o644)); err != nil {
+					b.Fatal(err)
+				}
+			}
+			for started := time.Now(); b.Loop(); {
+				h.DataIn([]string{"/opt/shop"}, started)
+			}
+		})
 	}
 }

@@ -2,17 +2,13 @@ package attached
 
 import (
 	"cmp"
-	"fmt"
-	"os"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/state/records"
 )
@@ -28,10 +24,6 @@ func startOf(pid int, started time.Time) time.Time {
 
 // addData warns of the data in the directories of a workload's code, and of the other workloads that run from there.
 func (f *findings) addData(v survey, files startfiles.Set, data startfiles.Data, others []records.Record) {
-	tie := func(dir, fix string, other records.Record) {
-		pair := []string{v.Name, other.Spec.Name}
-		f.add(workerapi.CheckSet, fix, "%s and %s both use %s, which may hold data", slices.Min(pair), slices.Max(pair), dir).With = other.Spec.Name
-	}
 	for _, dir := range v.Applications {
 		paths, fix := data.Sample.Below(dir).Paths(), "if it writes them, "+v.spec.AgainWith([]string{dir})
 		switch {
@@ -43,33 +35,12 @@ func (f *findings) addData(v survey, files startfiles.Set, data startfiles.Data,
 			f.add(dataCheck, fix, "neither a move nor a restore point takes %s, which may hold data: %s", dir, some(paths))
 		}
 		for _, other := range runningFrom(dir, others) {
-			tie(dir, "move both together, by --with", other)
-		}
-	}
-	for _, dir := range v.spec.Carried() {
-		if startfiles.ApplicationDir(dir) == dir {
-			for _, other := range runningFrom(dir, others) {
-				tie(dir, "if "+other.Spec.Name+" writes there, "+other.Spec.AgainWith([]string{dir})+"; move both together, by --with", other)
-			}
+			f.tie(v.Name, other.Spec.Name, dir, "")
 		}
 	}
 	if len(data.Logs) > 0 {
 		f.add(filesCheck, "if they are to move, "+v.spec.AgainWith([]string{path.Dir(data.Logs[0])}), "these logs stay on this host: %s", some(data.Logs))
 	}
-}
-
-// runningFrom returns the workloads whose working directory or command line is in a directory that is no volume of theirs.
-func runningFrom(dir string, all []records.Record) []records.Record {
-	isInside := func(at string) bool { return startfiles.Within([]string{dir}, at) }
-	covers := func(v workload.Volume) bool { return startfiles.Within([]string{v.Host, v.Inside}, dir) }
-	return slices.DeleteFunc(slices.Clone(all), func(r records.Record) bool {
-		if !r.Alive() || r.State == workload.Fenced || r.Spec.Traits().OwnRoot || slices.ContainsFunc(r.Spec.Volumes, covers) {
-			return true
-		}
-		line, _ := proc.Head(r.Pid, "cmdline") // a tree that has ended uses nothing
-		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", r.Pid))
-		return !isInside(cwd) && !slices.ContainsFunc(strings.Split(string(line), "\x00"), isInside)
-	})
 }
 
 // checkData fails if this host would keep other data than a bundle's sample. all is the bundle's plan.

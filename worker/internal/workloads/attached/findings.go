@@ -42,9 +42,10 @@ func (f *findings) add(check, fix, format string, args ...any) *workerapi.Findin
 }
 
 // refuseMove adds a refusal that does not hold for restore points: a recovery with other files is better than none.
-func (f *findings) refuseMove(fix, format string, args ...any) {
+func (f *findings) refuseMove(fix, format string, args ...any) *workerapi.Finding {
 	one := f.add(filesCheck, fix, format, args...)
 	one.Verdict, one.Grade, one.InPoints = workerapi.NoGo, "", true
+	return one
 }
 
 // addJobs says which jobs follow a workload, and which may need it and do not. At an adoption it leaves out
@@ -124,7 +125,9 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	f, b := findings{host: inv.Host}, c.bundle(s, v)
 	data := c.files(inv.Spec.Volumes...).DataIn(v.Applications, startOf(w.Pid, w.Started))
 	f.addJobs(v, !r.Listed())
-	f.addData(v, b.Files, data, c.here.Store.Others(w.Name))
+	others := c.here.Store.Others(w.Name)
+	f.addData(v, b.Files, data, others)
+	f.addSharedVolumes(records.Record{Spec: inv.Spec, Pid: w.Pid}, others)
 	if b.Data = data.Sample; b.isEmpty() {
 		return f.list, nil, nil
 	}
@@ -146,15 +149,15 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 // CheckTarget says what becomes of a workload's start files and jobs on this host. It also returns the paths that will
 // be equal to the source's, and takes the files that come along in them from those that the inventory demands.
 func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error) {
-	if len(inv.Attached) == 0 {
-		return nil, nil, nil
+	spec, f, h := inv.Spec, findings{host: host}, c.files()
+	spec.Name = inv.Workload
+	if f.addReplacedCode(spec, c.here.Store.Others("")); len(inv.Attached) == 0 {
+		return f.list, nil, nil
 	}
 	b, err := parseBundle(inv.Attached)
 	if err != nil {
 		return nil, nil, err
 	}
-	spec, f, h := inv.Spec, findings{host: host}, c.files()
-	spec.Name = inv.Workload
 	all, err := c.plan(ctx, spec, b, false)
 	equal, prepare := b.Files.Paths(), "run `drover prepare "+host+"`"
 	var left startfiles.Set
