@@ -110,6 +110,10 @@ func tasksIn(t *testing.T, dir string) map[string]string {
 			}
 			if later := c.GetThreadInfo().GetFpregs().GetXsave(); later != nil {
 				later.BndregState = nil // of MPX, which CRIU leaves out on some processors that have it
+				// On a processor with shadow stacks, CRIU also notes that a thread has none.
+				if cet := later.GetCet(); cet.GetCet() == 0 && cet.GetSsp() == 0 {
+					later.Cet = nil
+				}
 			}
 			if r := c.GetThreadInfo().GetGpregs(); r.GetOrigAx() == epollWait {
 				r.R10 = new(r.GetR10() / 1e6) // the milliseconds that are left
