@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -67,13 +68,11 @@ var ways = map[string]func(*waiting){
 	"undumpable lazily":  func(w *waiting) { w.failToDump(true) },
 	"undumpable in full": func(w *waiting) { w.failToDump(false) },
 	"move with signals on the source": func(w *waiting) {
-		w.finish(w.dump(engine.DumpRequest{AtFreeze: w.signalLate}, func() {}))
-		w.finish(w.restore())
+		w.finish(w.move(engine.DumpRequest{AtFreeze: w.signalLate}))
 	},
 	"point, then move with signals on the target": func(w *waiting) {
 		w.finish(w.dump(engine.DumpRequest{FinalState: migration.Running}, func() {}))
-		w.finish(w.dump(engine.DumpRequest{}, func() {}))
-		h := w.restore()
+		h := w.move(engine.DumpRequest{})
 		w.signal()
 		w.finish(h)
 	},
@@ -217,7 +216,13 @@ type waiter struct {
 	outcome  string // "" while it waits
 }
 
+// terminalNumbers is held while a tree takes terminals, and while a tree that moves has given its own up. The trees
+// share a host, and a restore needs the same numbers again.
+var terminalNumbers sync.Mutex
+
 func startWaiting(t *testing.T, argument string) *waiting {
+	terminalNumbers.Lock()
+	defer terminalNumbers.Unlock()
 	w := &waiting{T: t, outside: startOutside(t, "unshare", "--ipc", "waiter", argument)}
 	w.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	w.e = criu.New(criu.Config{Injector: startInjector, Log: w.log})
@@ -367,6 +372,8 @@ func (w *waiting) dumpHiding(req engine.DumpRequest, held func()) engine.Hold {
 func (w *waiting) clone(req engine.DumpRequest) engine.Hold {
 	h := w.dumpHiding(req, func() {})
 	memory := copyMemory(w.T, w.tree, w.images.Name())
+	terminalNumbers.Lock()
+	defer terminalNumbers.Unlock()
 	w.finish(h)
 	w.awaitEnd()
 	h = restoreClones(w.T, w.e, w.tree, w.images, memory)
@@ -389,7 +396,12 @@ func (w *waiting) awaitEnd() {
 	})
 }
 
-func (w *waiting) restore() engine.Hold {
+// move moves the tree up to the hold of its copy.
+func (w *waiting) move(req engine.DumpRequest) engine.Hold {
+	source := w.dump(req, func() {})
+	terminalNumbers.Lock()
+	defer terminalNumbers.Unlock()
+	w.finish(source)
 	w.awaitEnd()
 	h, err := w.e.Restore(w.Context(), engine.RestoreRequest{Images: w.images, Cgroup: w.tree.Cgroup, Options: engine.Options{FileLocks: true}})
 	must(w, err)

@@ -50,10 +50,7 @@ var disturbances = map[string]func(*waiting){
 			w.Fatal(err)
 		}
 	},
-	"move": func(w *waiting) {
-		w.finish(w.dump(engine.DumpRequest{}, func() {}))
-		w.finish(w.restore())
-	},
+	"move": func(w *waiting) { w.finish(w.move(engine.DumpRequest{})) },
 }
 
 // startVectors starts testenv/victims/vectors.
