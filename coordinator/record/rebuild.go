@@ -180,8 +180,6 @@ func (r *rebuilder) correct(name string, open *move) error {
 		if last, epoch := r.lastTrace(name); open == nil && epoch > st.Epoch && (lives[st.State] != Started || r.points[name] > st.Epoch) {
 			w.Owner, w.Epoch = cmp.Or(last, host), epoch
 			w.Spec.Revision = 0
-		} else if open == nil && r.FormatNow() >= 4 {
-			w.End = st.End
 		}
 		r.note("%s was not in the record, and is added", name)
 	}
@@ -208,6 +206,7 @@ func (r *rebuilder) correct(name string, open *move) error {
 		}
 		w.FilesUnsure = w.FilesUnsure && host == w.Owner && lives[st.State] != Started
 		w.Owner, w.Epoch, w.Life = host, st.Epoch, lives[st.State]
+		r.takeEnd(&w, st)
 		if known && (w.Owner != was.Owner || w.Epoch != was.Epoch) {
 			r.note("%s is on %s at %s; the record had %s at %s", name, w.Owner, w.Epoch, was.Owner, was.Epoch)
 		}
@@ -216,6 +215,17 @@ func (r *rebuilder) correct(name string, open *move) error {
 	}
 	r.put(w)
 	return nil
+}
+
+// takeEnd replaces the recorded end by what the owner reports. The record's may be that of an earlier tree. If it says
+// that nothing restarts the workload, it would allow a recovery beside an owner that does.
+func (r *rebuilder) takeEnd(w *Workload, st workload.Status) {
+	switch {
+	case w.Life == Started:
+		w.follows(w.End)
+	case w.Ended() && r.FormatNow() >= 4:
+		w.noteEnd(st.End)
+	}
 }
 
 // takeSpec gives a workload the spec that its owner has at an epoch. An update reaches the owner before the record, so

@@ -125,6 +125,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 func (r *rebuilder) reopen(w Workload, m *move) error {
 	phase, before := r.outcome(m), r.Migrations[m.Migration]
 	w.Owner, w.Epoch, w.Migration, w.Life, w.Before = m.Source, m.Epoch, m.Migration, Started, nil
+	w.follows(w.End)
 	r.put(w)
 	r.Migrations[m.Migration] = Migration{
 		ID: m.Migration, Workload: w.Name, Source: m.Source, Target: m.Target, Epoch: m.Epoch, Phase: migration.Admitted,

@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -115,6 +116,33 @@ func TestARebuildDoubtsTheFilesOfAnOwnerThatItHasNotFound(t *testing.T) {
 		_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": surveyed(migration.Source, has, false)})
 		if got := b.Workloads["w"].FilesUnsure; err != nil || got != want {
 			t.Errorf("its owner has %q: %t, %v", has, got, err)
+		}
+	}
+}
+
+func TestARebuildTakesHowAWorkloadHasEndedFromItsOwner(t *testing.T) {
+	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	stop := workload.End{At: at, Cause: workload.StoppedBy, By: "operator:ann"}
+	for what, c := range map[string]struct {
+		state      workload.State
+		said, want *workload.End
+	}{
+		"it is still stopped": {workload.Exited, &workload.End{At: at, Cause: workload.StoppedBy}, &stop},
+		"it runs again":       {workload.Running, nil, nil},
+		"it is being restarted": {
+			workload.Exited, &workload.End{At: at.Add(time.Hour), Cause: workload.Crashed, Armed: true, Restarting: true},
+			&workload.End{At: at.Add(time.Hour), Cause: workload.Crashed, Armed: true, Restarting: true},
+		},
+		"its host has booted": {
+			workload.Lost, &workload.End{At: at.Add(time.Hour), Cause: workload.HostDown},
+			&workload.End{At: at.Add(time.Hour), Cause: workload.HostDown},
+		},
+	} {
+		b := settled(t).do(Format{To: 4}, WorkloadExited{Name: "w", Epoch: 1, At: at, End: &stop})
+		st := workload.Status{Name: "w", Spec: spec("w"), Epoch: 1, State: c.state, End: c.said}
+		_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": {Workloads: []workload.Status{st}}})
+		if got := b.Workloads["w"].End; err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: its end is %v, want %v: %v", what, got, c.want, err)
 		}
 	}
 }

@@ -23,6 +23,16 @@ func (w Workload) MayRestart() bool {
 // Active reports whether the workload has a tree, or is about to get one on a host that has not gone down.
 func (w Workload) Active() bool { return !w.Ended() || w.Life == Exited && w.End.Restarts() }
 
+// noteEnd records the owner's report of how the tree has ended, which may be nil. Only the coordinator that has ordered a
+// stop knows who asked for it, so another report of the same stop keeps that name.
+func (w *Workload) noteEnd(end *workload.End) {
+	if end.Same(w.End) && end.By == "" && end.Cause == w.End.Cause {
+		known := *end
+		known.By, end = w.End.By, &known
+	}
+	w.End = end
+}
+
 // follows records a restart of the workload. last says how the previous tree ended; if it is nil, nothing changes.
 func (w *Workload) follows(last *workload.End) {
 	if last == nil {

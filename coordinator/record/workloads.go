@@ -200,14 +200,7 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 	if r.End != nil && r.End.Cause != workload.StoppedBy && r.End.Cause != workload.HostDown && w.End.Restarts() && !r.End.Same(w.End) {
 		w.follows(w.End) // a tree has come and gone between two reports
 	}
-	if end := r.End; !end.Same(w.End) || end.By != "" || end.Cause != w.End.Cause {
-		w.End = end
-	} else { // only the coordinator that has ordered a stop knows who asked for it
-		known := *end
-		known.By = w.End.By
-		w.End = &known
-	}
-	if r.Lost {
+	if w.noteEnd(r.End); r.Lost {
 		w.Life = Lost
 	}
 	s.put(w)
