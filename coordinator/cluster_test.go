@@ -213,6 +213,10 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 			json.NewDecoder(r.Body).Decode(&h.directions)
 			return
 		}
+		if r.URL.Path == workerapi.SurveyPath {
+			h.answerSurvey(w, r)
+			return
+		}
 		calls.ServeHTTP(w, r)
 	})}
 	l := must(c.net.Listen(h.address))(c.t)

@@ -51,10 +51,10 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 }
 
 // ownerHasForgotten reports whether the host on which a workload has ended has nothing of it any more, and so cannot start
-// it. A removal or a release leaves that state if the host's reply is lost, or the leader ends before recording it.
+// it. A removal or a release leaves that state if the record has missed it, as a backup does or after a lost reply.
 func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
-	hasReported := w.Life == record.Exited || w.Life == record.Lost && w.End != nil
-	if !hasReported || w.FilesUnsure || w.End.IsCarried() || w.Spec.Traits().Transient || v.fleet.Silent(w.Owner, now) {
+	hasReported := w.Life == record.Exited || w.Life == record.Lost && w.End != nil && !w.FilesUnsure
+	if !hasReported || w.End.IsCarried() || w.Spec.Traits().Transient || v.fleet.Silent(w.Owner, now) {
 		return false
 	}
 	isReportNew := v.fleet.Report(w.Owner).At.Sub(w.Since) > life.Late
@@ -63,6 +63,15 @@ func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
 	}
 	latest, err := v.node.Workload(w.Name) // a removal may have ended since w was read
 	return err == nil && latest.Epoch == w.Epoch
+}
+
+// whyFilesLost explains a workload that had ended, and whose newest files a rebuild has found on no host. It may have run
+// again since, elsewhere.
+func (v *Status) whyFilesLost(w record.Workload) reason.Reason {
+	why := reason.New(reason.WorkloadLost, "%s cannot be started on %s: no host is known to have its newest files", w.Name, w.Owner).
+		WithCommand("%s", v.AfterHostRemoval(w))
+	why.Since = w.Since
+	return why
 }
 
 // StartCarried is the advice for a member whose compose project carries it.

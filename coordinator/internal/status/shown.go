@@ -113,6 +113,8 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 	case v.ownerHasForgotten(w, now):
 		out.Reasons = slices.DeleteFunc(out.Reasons, func(r reason.Reason) bool { return r.Code == reason.WorkloadLost })
 		out.Reasons = append(out.Reasons, v.orRecover(w, whyForgotten(w)))
+	case w.Life == record.Exited && w.FilesUnsure && !w.End.IsCarried() && !w.Spec.Traits().Transient:
+		out.Reasons = append(out.Reasons, v.whyFilesLost(w))
 	case out.Status.State == workload.Exited:
 		out.Reasons = append(out.Reasons, whyExited(w, out.Status, out.Newest != nil))
 	case out.Status.State == workload.Stopped:
