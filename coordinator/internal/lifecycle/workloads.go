@@ -147,7 +147,7 @@ func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, 
 		return w, nil, errs.New(errs.Conflict, "cannot %s %s: %s", what, name, why.Text).WithNext("%s", why.Command)
 	case err != nil && w.Ended():
 		return w, nil, errs.New(errs.Conflict, "cannot %s %s: its host %s was removed from the cluster", what, name, w.Owner).
-			WithNext("%s", l.status.AfterHostRemoval(w))
+			WithNext("%s", l.status.WithoutFiles(w))
 	case err != nil:
 		return w, nil, err
 	}

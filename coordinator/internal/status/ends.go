@@ -69,7 +69,7 @@ func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
 // again since, elsewhere.
 func (v *Status) whyFilesLost(w record.Workload) reason.Reason {
 	why := reason.New(reason.WorkloadLost, "%s cannot be started on %s: no host is known to have its newest files", w.Name, w.Owner).
-		WithCommand("%s", v.AfterHostRemoval(w))
+		WithCommand("%s", v.WithoutFiles(w))
 	why.Since = w.Since
 	return why
 }

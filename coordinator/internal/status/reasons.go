@@ -72,8 +72,8 @@ func withoutHost(w record.Workload, lost reason.Reason) reason.Reason {
 	return lost.WithCommand("%s; drover restore %s --host HOST --dir DIR brings it back from a checkpoint", anew, w.Name)
 }
 
-// AfterHostRemoval returns the advice for a workload that had ended before its host was removed.
-func (v *Status) AfterHostRemoval(w record.Workload) string {
+// WithoutFiles returns the advice for an ended workload whose files are on no host of the cluster.
+func (v *Status) WithoutFiles(w record.Workload) string {
 	if v.fleet.NewestPoint(w) != nil {
 		return recoverOrForget(w.Name)
 	}

@@ -129,7 +129,7 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 			continue
 		}
 		if _, removed := v.node.Host(w.Owner); removed != nil {
-			out.Reasons[i].Command = v.AfterHostRemoval(w)
+			out.Reasons[i].Command = v.WithoutFiles(w)
 		}
 	}
 	out.Reasons = append(out.Reasons, v.whyUnfinished(w)...)
