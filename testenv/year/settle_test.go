@@ -293,6 +293,7 @@ func (s *settling) followAdvice() (o *obstacle) {
 				s.acceptOwnFiles(p)
 				s.repeatOneShot(p)
 				s.freeKeptPort(p)
+				s.freeKeptAddress(p)
 				s.repeatRestore(p)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
@@ -300,6 +301,20 @@ func (s *settling) followAdvice() (o *obstacle) {
 		}
 	}
 	return o
+}
+
+// freeKeptAddress reboots the host of box, as health advises, if podman may have been killed there. A soft reboot does that.
+func (s *settling) freeKeptAddress(p api.Problem) {
+	const reboot = "systemctl reboot"
+	owner := s.workloads["box"].Owner
+	if !strings.Contains(p.Command, "podman has kept it") || !s.intents.has(down, owner) || s.followed[reboot] > 0 {
+		return
+	}
+	s.followed[reboot]++
+	if s.on(s.machine(owner), `[ -z "$(podman ps -q)" ]`) {
+		s.reboot([]string{owner})
+		s.trace.count("addresses that podman had kept", 1)
+	}
 }
 
 // acceptOwnFiles keeps a host's own start files, as health advises, if they may differ.

@@ -2,10 +2,12 @@ package programs
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -137,6 +139,50 @@ func changedVolumesKeepTheirFiles(t *testing.T, s *fixture.Cluster) {
 			t.Fatalf("after a %s move, cache and data have %q", c.mode, got)
 		}
 	}
+}
+
+// A podman that is killed between setting up a container's network and recording that keeps the address.
+func TestAdviceFreesAnAddressThatPodmanHasKept(t *testing.T) {
+	s := podmanCluster(t, true)
+	const address = " --ip 10.88.5.1"
+	startAndDie := func(m *cluster.Member, name string) {
+		on(t, m, `mkdir /root/dying; cd /root/dying
+			printf '#!/bin/sh\n/usr/lib/podman/netavark "$@"\ncase "$*" in *setup*) kill -9 $PPID; esac\n' > netavark; chmod +x netavark
+			printf '[engine]\nhelper_binaries_dir = ["/root/dying", "/usr/lib/podman"]\n' > conf
+			if CONTAINERS_CONF_OVERRIDE=$PWD/conf podman start `+name+`; then exit 1; fi`)
+	}
+	follow := func(m *cluster.Member, all ...string) {
+		t.Helper()
+		for _, advice := range all {
+			look := regexp.MustCompile("`(podman ps .*)` on " + m.Name + " .*`systemctl reboot`").FindStringSubmatch(advice)
+			if look == nil {
+				t.Fatalf("the advice is: %s", advice)
+			}
+			on(t, m, `found=$(`+look[1]+` -q); [ -z "$found" ]`)
+		}
+		powerOff(t, m)
+		powerOn(t, m)
+		s.AwaitUp(t, m.Name)
+	}
+	on(t, s.Alpha, "podman run -d --name db -p 6379:6379 -v data:/data"+address+redisInImage)
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24")
+	s.Do(t, "stop", "db")
+	startAndDie(s.Alpha, "db")
+	refusal := s.Refuses(t, errs.Failed, []string{"already allocated"}, "start", "db")
+	follow(s.Alpha, refusal.Complaint, s.AwaitProblem(t, reason.WorkloadCrashed, "db").Command)
+	s.Do(t, "start", "db")
+	answersPing(t, s)
+
+	// On a target, the address outlasts its container.
+	hosttest.Image(t, s.Beta.Host, "other", "/bin/sleep")
+	on(t, s.Beta, "podman create --name other"+address+" other sleep 1000")
+	startAndDie(s.Beta, "other")
+	on(t, s.Beta, "podman rm other")
+	refusal = s.Refuses(t, errs.Aborted, []string{"already allocated"}, "migrate", "db", "--to", "beta")
+	answersPing(t, s)
+	follow(s.Beta, refusal.Complaint)
+	s.Move(t, "db", "beta")
+	answersPing(t, s)
 }
 
 func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {

@@ -91,7 +91,12 @@ func failure(cmd *exec.Cmd, err error, said []byte) error {
 			kind = errs.NotFound
 		}
 	}
-	return errs.New(kind, "%s: %s", strings.Join(cmd.Args[:3], " "), cmp.Or(strings.TrimPrefix(text, "Error: "), err.Error()))
+	failed := errs.New(kind, "%s: %s", strings.Join(cmd.Args[:3], " "), cmp.Or(strings.TrimPrefix(text, "Error: "), err.Error()))
+	host, _ := os.Hostname() // the error of a move names both hosts
+	if advice := workload.TakenAddressAdvice(text, cmp.Or(host, "the host of that podman")); advice != "" {
+		return failed.WithNext("%s", advice)
+	}
+	return failed
 }
 
 // ask runs a command and reads its answer into v, unless that is nil.
