@@ -303,7 +303,7 @@ func (s *settling) followAdvice() (o *obstacle) {
 	return o
 }
 
-// freeKeptAddress reboots the host of box, as health advises, if podman may have been killed there. A soft reboot does that.
+// freeKeptAddress reboots the host of box, as health advises, if a soft reboot may have killed podman there.
 func (s *settling) freeKeptAddress(p api.Problem) {
 	const reboot = "systemctl reboot"
 	owner := s.workloads["box"].Owner

@@ -52,9 +52,9 @@ func TakenPortAdvice(startError, host string) string {
 var takenAddress = regexp.MustCompile(`requested ip address ([0-9a-f.:]+) is already allocated to container ID ([0-9a-f]{12})`)
 
 // TakenAddressAdvice returns the advice for a container that podman cannot start or restore because its address is
-// taken, and "" for any other error. A podman that is killed while it sets up a network keeps the address in /run, where
-// it outlasts `podman rm` and a soft reboot. A network namespace with that address may be left too, so it is not enough
-// to free it in podman's database.
+// taken, and "" for any other error. A podman that is killed while it sets up a network keeps the address in /run,
+// where it outlasts `podman rm` and a soft reboot. A network namespace with that address may be left too, so it is not
+// enough to free it in podman's database.
 func TakenAddressAdvice(startError, host string) string {
 	taken := takenAddress.FindStringSubmatch(startError)
 	if taken == nil {
