@@ -33,6 +33,8 @@ The maintenance stops if a drain or the command fails, or a host is not back wit
 
 With --window, work starts only inside the window, and the rest waits for the next one.
 
+--dry-run exits with 0 also if it prints obstacles.
+
 The maintenance survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
 	usual: "do by no-reboot return restart-stale window fallback leave-clients dry-run selector",
 	example: `drover maintain alpha beta --do 'systemctl reboot' --dry-run
