@@ -110,7 +110,7 @@
 //
 // @store is the owner of store, ~store another host, and %store a host with its points.
 //
-// Long runs are likely to find a new fault. On two cores, 1,000 steps take 15 to 45 minutes.
+// A run on new seeds can still find a new fault. On two cores, 1,000 steps take 15 to 45 minutes.
 //
 // # Limits
 //
