@@ -186,6 +186,36 @@ func TestARemovedPeersConnectionsAreClosed(t *testing.T) {
 	})
 }
 
+func TestAKeyWithAnotherRoleIsNotRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		var level atomic.Value // "" for a key that is not known
+		s, stop := c.serve(pki.Coordinator("c1"), link.Options{
+			Keys: func(ssh.PublicKey) (pki.Principal, bool) {
+				p := pki.Principal{Role: pki.RoleOperator, Name: "kube"}
+				p.Level, _ = level.Load().(string)
+				return p, p.Level != ""
+			},
+			Removed: func(p pki.Principal, _ ssh.PublicKey) bool { return p.Level != level.Load() },
+		})
+		defer stop()
+		go echo(s.Listener(link.ChannelAPI, all))
+		pool := c.pool(link.AsOperator(c.authority.Trust(), keyFile(t, newKey(t))))
+		for _, role := range []string{pki.LevelAdmin, pki.LevelPods} {
+			level.Store(role)
+			conn, err := pool.Open(t.Context(), "c1:1", "coordinator", link.ChannelAPI)
+			if err != nil {
+				t.Fatalf("as %s: %v", role, err)
+			}
+			exchange(t, conn, role)
+		}
+		level.Store("")
+		if _, err := pool.Open(t.Context(), "c1:1", "coordinator", link.ChannelAPI); errs.KindOf(err) != errs.Forbidden {
+			t.Errorf("without a role: %v", err)
+		}
+	})
+}
+
 func TestAConnectionOfItsOwnEndsWithItsChannel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

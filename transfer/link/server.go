@@ -25,7 +25,8 @@ type Options struct {
 	// Transfers admits transfer certificates, with the role transfer. See TransferOf.
 	Transfers bool
 	// Removed reports whether a principal or its key has been removed from the cluster. It is called for each
-	// connection, for each channel and by Sweep.
+	// connection, for each channel and by Sweep. A removed peer that asks for a channel loses its connection, and is
+	// judged anew by the next one. Only a coordinator keeps it until Sweep.
 	Removed func(pki.Principal, ssh.PublicKey) bool
 	// Unsure says why Keys, Token and Removed may be out of date, or returns "". A person, a worker or a token that they
 	// refuse is then told so, and gets errs.Unavailable instead of errs.Forbidden.

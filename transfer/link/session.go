@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+
+	"drover/internal/crypto/pki"
 )
 
 // session is one authenticated connection of a server.
@@ -28,6 +30,11 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 		log.Warn("closing the connection of an unresponsive peer", slog.Duration("silent", silent))
 	})
 	for request := range channels {
+		// The key may only have another role, which a new connection gets. A coordinator may still have to forward a reply.
+		if s.who.peer.Role != pki.RoleCoordinator && s.server.removed(s.who) {
+			s.under.Close()
+			continue
+		}
 		reason, why := s.dispatch(request)
 		if why == "" {
 			continue
