@@ -40,6 +40,7 @@ var podParts = []struct {
 	{"readiness and start-up carry over", (*stage).readinessCarriesOver},
 	{"a budget holds, and pods that talk move", (*stage).budgetHolds},
 	{"a move that waits blocks nothing", (*stage).waitingBlocksNothing},
+	{"a queued move outlasts a restart of the coordinator", (*stage).outageIsAwaited},
 	{"a pod whose name is still reserved is evicted", (*stage).reservedName},
 	{"a rollout and a scale-down wait for a move", (*stage).ownersWait},
 	{"Recreate starts no pod beside one that moves", (*stage).recreateWaits},

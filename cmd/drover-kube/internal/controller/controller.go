@@ -41,6 +41,7 @@ type Controller struct {
 	Metrics         *metrics.Metrics
 
 	turns    turns
+	outage   outage
 	wake     chan struct{} // makes the next steps begin at once
 	outdated atomic.Bool   // the manifest is of an older release
 

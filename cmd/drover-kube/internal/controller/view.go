@@ -13,7 +13,6 @@ import (
 	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
-	"drover/internal/errs"
 )
 
 // hop is one step's knowledge of a pod and its replacement.
@@ -54,8 +53,9 @@ func (c *Controller) completeView(ctx context.Context, v decide.View) (h hop, er
 	if h.drover, err = c.findCoordinator(asking); err == nil {
 		h.Record, h.underWay, err = recordOf(asking, h.drover, h.names)
 	}
-	if h.Now = time.Now(); err != nil {
-		h.Record = decide.Record{Why: unasked(err).Error(), Forbidden: errs.KindOf(err) == errs.Forbidden}
+	h.Now = time.Now()
+	if failing, refused := c.outage.note(h.Now, err); err != nil {
+		h.Record = decide.Record{Why: unasked(err).Error(), Failing: failing, Refused: refused}
 	}
 	if v.Old == nil || v.New == nil || h.Record.State != decide.NotBegun || pods.Read[pods.Arrival](v.New, pods.ArrivalNote).Ordered {
 		return h, nil

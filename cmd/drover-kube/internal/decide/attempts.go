@@ -58,12 +58,18 @@ func (v View) begin(m pods.Move) Action {
 		return v.giveUp(pods.ByStart, "container "+starting+" does not pass its startup probe")
 	case starting != "": // the placeholder would pass it, and the liveness probe would then kill the program
 		return Action{Kind: Wait, Usual: true, Why: "it moves when container " + starting + " has passed its startup probe"}
-	case state == Unknown && (v.Record.Forbidden || v.Now.Sub(m.Since) > noDrover):
+	case state == Unknown && (v.lacksDrover(m.Since) || min(v.Record.Refused, v.Now.Sub(m.Since)) > keyRefused):
 		return v.giveUp(pods.ByCoordinators, v.Record.Why)
 	case state == Unknown:
 		return Action{Kind: Wait, Why: v.Record.Why}
 	}
 	return Action{Kind: Create, Move: m}
+}
+
+// lacksDrover reports whether the coordinators have been silent for too long, counted from since at the earliest. The age
+// of a move does not tell: it may have waited for its turn, and a change of leader must not end it.
+func (v View) lacksDrover(since time.Time) bool {
+	return min(v.Record.Failing, v.Now.Sub(since)) > noDrover
 }
 
 // ended is Next for a pod that has ended or is ending, and has no replacement.

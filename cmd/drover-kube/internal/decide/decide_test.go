@@ -49,6 +49,13 @@ func later(d time.Duration) change {
 	return func(v *View, _ *pods.Move, _ *pods.Arrival) { v.Now = now.Add(d) }
 }
 
+func silent(d time.Duration) change {
+	return func(v *View, _ *pods.Move, _ *pods.Arrival) { v.Record = Record{Failing: d} }
+}
+func refused(d time.Duration) change {
+	return func(v *View, _ *pods.Move, _ *pods.Arrival) { v.Record = Record{Failing: d, Refused: d} }
+}
+
 func alone(v *View, m *pods.Move, _ *pods.Arrival)    { v.New, m.Next = nil, "" }
 func newGone(v *View, _ *pods.Move, _ *pods.Arrival)  { v.New = nil }
 func oldGone(v *View, _ *pods.Move, _ *pods.Arrival)  { v.Old = nil }
@@ -130,7 +137,14 @@ func TestEachSituationHasItsStep(t *testing.T) {
 		"a marked pod gets a replacement":          {hop(alone), Create},
 		"one that is unfit stays":                  {hop(alone, unfit), Stay},
 		"it waits for drover":                      {hop(alone, state(Unknown)), Wait},
-		"but not for ever":                         {hop(alone, state(Unknown), later(2*time.Minute)), Stay},
+		"but not for ever":                         {hop(alone, silent(2*time.Minute), later(2*time.Minute)), Stay},
+		"the wait for its turn does not count":     {hop(alone, silent(time.Second), later(time.Hour)), Wait},
+		"nor a silence before it was marked":       {hop(alone, silent(time.Hour), later(time.Second)), Wait},
+		"a refused key ends the move sooner":       {hop(alone, refused(10*time.Second), later(time.Hour)), Stay},
+		"but not at the first refusal":             {hop(alone, refused(0), later(time.Hour)), Wait},
+		"a replacement waits longer for drover":    {hop(silent(4*time.Minute), later(4*time.Minute)), Wait},
+		"and is then given up":                     {hop(silent(6*time.Minute), later(6*time.Minute)), NoteNew},
+		"but not for its age alone":                {hop(silent(time.Second), later(time.Hour)), Wait},
 		"a stopover is not given up":               {hop(oldStopsOver, alone, unfit), NoteMove},
 		"unless its node is gone":                  {hop(oldStopsOver, alone, nodeGone), DropOld},
 		"the pod learns of its replacement first":  {hop(unnoted), NoteMove},
@@ -207,7 +221,7 @@ func TestNoPodIsGivenUpWhileItMayHaveTheTrees(t *testing.T) {
 	all := []change{
 		withdrawn, paused, anchored, back, givenUp, ofJob, wasUnready, warmsUp,
 		unfit, nodeGone, lastTry, adopted, ordered, failed, noRoom, oldEnded, otherImage, opened, oldStopsOver, newStopsOver,
-		later(time.Minute), later(time.Hour),
+		later(time.Minute), later(time.Hour), silent(time.Hour), refused(time.Hour),
 	}
 	property.Check(t, func(t *rapid.T) {
 		s := State(rapid.IntRange(int(Unknown), int(Split)).Draw(t, "state"))

@@ -56,8 +56,10 @@ const (
 // Record is the state of a hop's migrations in the coordinators' replicated record.
 type Record struct {
 	State State
-	// Forbidden says that it is Unknown because the coordinators refuse drover-kube's key.
-	Forbidden bool
+	// Failing is for how long all calls to the coordinators have failed, and Refused for how long they have refused
+	// drover-kube's key. Both are zero unless it is Unknown.
+	Failing, Refused time.Duration
+
 	Adopted   bool          // one of its workloads exists
 	Why       string        // it is Unknown, waits, or was rolled back
 	Pause     time.Duration // the longest of its containers
@@ -108,6 +110,7 @@ type Action struct {
 // Timeouts of the steps.
 const (
 	noDrover           = time.Minute
+	keyRefused         = 5 * time.Second // a follower learns of a key's new role a little later
 	placeholdersWithin = 5 * time.Minute // the kubelet may pull images
 	letGoWithin        = 30 * time.Second
 	ownerSeesWithin    = 3 * time.Second
@@ -128,7 +131,7 @@ func Next(v View) Action {
 	switch a := v.arrival(); {
 	case a.Done:
 		return v.arrived(a)
-	case state == Unknown && (a.Ordered || a.Failure == nil && v.Now.Sub(v.New.CreationTimestamp.Time) < placeholdersWithin):
+	case state == Unknown && (a.Ordered || a.Failure == nil && !v.lacksDrover(v.New.CreationTimestamp.Add(placeholdersWithin-noDrover))):
 		return Action{Kind: Wait, Why: v.Record.Why}
 	case underWay, state == Done:
 		return v.follow(a)
