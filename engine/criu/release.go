@@ -57,8 +57,8 @@ func undo(t engine.Tree, images string, thaw func() error) error {
 	return errs.WrapAs(errs.Failed, err, "let pid %d run", t.Pid)
 }
 
-// LockName returns the nft table with which the dump in images locked its tree's connections, or "". A successful dump
-// leaves its table in place, and each dump has its own.
+// LockName returns how the name of the nft table begins with which the dump in images locked its tree's connections, or
+// "". A successful dump leaves its table in place, and each dump has its own.
 func LockName(images string) string {
 	d, err := os.Open(images)
 	if err != nil {
@@ -107,9 +107,9 @@ func Unrepair(pid int) error {
 	return failed
 }
 
-// lockPrefix starts the names of the nft tables with which CRIU locks connections. The rest is the dump's run id,
-// truncated because CRIU allows 31 characters for "inet CRIU-…" (criu/netfilter.c). Both a successful dump and a killed
-// CRIU leave the table in place.
+// lockPrefix starts the names of the nft tables with which CRIU locks connections. The rest is the dump's run id.
+// CRIU 4.2 truncates it to have 31 characters in "inet CRIU-…" (criu/netfilter.c), and 4.3 does not. Both a successful
+// dump and a killed CRIU leave the table in place.
 const (
 	lockPrefix  = "CRIU-"
 	longestLock = 31 - len("inet ")
@@ -133,7 +133,7 @@ func openTables(netns string) (c *nftables.Conn, done func(), err error) {
 	return c, done, nil
 }
 
-// removeLocks deletes the lock table named lock, unless that is "", and drover's own, which exists only in a namespace
+// removeLocks deletes the table whose LockName is lock, unless that is "", and drover's own, which exists only in a namespace
 // with a single tree. It keeps all other tables, because they may belong to concurrent dumps or stopped trees.
 func removeLocks(netns, lock string) error {
 	c, done, err := openTables(netns)
@@ -150,7 +150,7 @@ func removeLocks(netns, lock string) error {
 	}
 	n := 0
 	for _, t := range tables {
-		if t.Name == ownLock || lock != "" && t.Name == lock {
+		if t.Name == ownLock || lock != "" && strings.HasPrefix(t.Name, lock) {
 			// The containers of a pod share the table. With the add, the batch succeeds even if another one was faster.
 			c.DelTable(c.AddTable(t))
 			n++

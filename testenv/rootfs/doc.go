@@ -42,7 +42,8 @@
 //	bin/testbed cluster try --with beta:criu-4.3
 //	bin/testbed upgrade-criu try alpha
 //
-// upgrade-criu installs the packages with dpkg and restarts nothing. Tests call UpgradeCRIU of a host.
+// upgrade-criu installs the packages with dpkg and restarts nothing. Tests call UpgradeCRIU of a host. Any test
+// has 4.3 on all hosts with DROVER_WITH=criu-4.3.
 //
 // The extra takes 4.3 from experimental or forky, whichever has it, on the mirror in the machine's apt sources. Its
 // build fails if it gets another version. Once forky has 4.3, a newly built root file system has it too, and the extra

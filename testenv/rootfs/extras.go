@@ -52,6 +52,9 @@ var extras = []extra{
 	{name: Bare, packages: []string{"apt"}, args: bareArgs()}, // last, because it leaves apt without a mirror
 }
 
+// WithEnv names extras that all hosts get besides their own, separated by spaces.
+const WithEnv = "DROVER_WITH"
+
 // extra is the recipe of one layer.
 type extra struct {
 	name     string
@@ -94,6 +97,7 @@ func ValidExtras(with []string) error {
 // lowerdir expects. It builds missing layers, which takes a few seconds each. The caller must hold the lock from Use,
 // so that the root file system is not rebuilt meanwhile.
 func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error) {
+	with = slices.Concat(with, strings.Fields(os.Getenv(WithEnv)))
 	if err := ValidExtras(with); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/internal/releases"
+	"drover/testenv/rootfs"
 )
 
 // group is a name in the long tier, with its commands. docs/testing.md says what each group shows.
@@ -88,6 +89,13 @@ var groups = []group{
 	of("older-systemd",
 		once(programs+"-run 'HardenedService|PidsAreTaken' -older-systemd"),
 		once(programs+"-parallel 2 -run 'TestZoo$/^(unit|crowded)$' -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1")),
+	of("newer-criu", with(rootfs.NewerCRIU,
+		command{"go run ./testenv/suite core", 1, false},
+		once("./testenv/engine"),
+		once("./worker/internal/workloads"),
+		once(programs+"-run 'ASiteOnLoopback|ASetKeeps|HardenedService|AServerWithManyConnections'"),
+		once(programs+"-parallel 3 -run 'TestZoo$/^unit$' -zoo all -zoo-rounds 1"),
+		once("./testenv/year -run AYear -seeds 1 -steps 150"))...),
 	of("newer-docker",
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker"),
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker -time-namespaces")),
@@ -129,6 +137,14 @@ var groups = []group{
 	of("pod-limits", once("./testenv/vm -run TestPodsKeepTheirClassesAndLimits")),
 	of("trackers", split(4, "./testenv/vm -run DrawnProgram -programs 200")),
 	of("old-kernel", command{"go run ./testenv/suite old-kernel", 1, false}),
+}
+
+// with gives all hosts of the commands an extra.
+func with(extra string, all ...command) []command {
+	for i := range all {
+		all[i].line = "env " + rootfs.WithEnv + "=" + extra + " " + all[i].line
+	}
+	return all
 }
 
 // onKernel returns the commands for all parts of a kernel's test. The parts of the second need systemd.

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"drover/testenv/built"
+	"drover/testenv/rootfs"
 )
 
 // stage runs some tests, and gives their outcomes to the results. Its error is not that of a test.
@@ -66,7 +67,7 @@ func (s suite) onHosts(choose func(all []hostTest, rec record) ([]hostTest, erro
 		if err != nil {
 			return err
 		}
-		if !s.recording || os.Getenv(built.KernelEnv) != "" { // the record is of the ordinary code paths
+		if !s.recording || os.Getenv(built.KernelEnv)+os.Getenv(rootfs.WithEnv) != "" { // the record is of the ordinary code paths
 			return runOnHosts(ctx, r, chosen, s.parallel)
 		}
 		commit, err := testedCommit(ctx)

@@ -2,6 +2,7 @@ package programs
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
 	"drover/coordinator/api"
@@ -21,7 +22,10 @@ func TestHostsUpgradeCRIUOneAtATime(t *testing.T) {
 	s.Do(t, "recover", "idle", "--to", "beta") // a point of the older version
 	s.Do(t, "unprotect", "idle")
 
-	s.Do(t, "run", "mover", "--host", "alpha", "--", "sleep", "100000")
+	const talker = `import socket, time
+l = socket.create_server(("127.0.0.1", 7000)); a = socket.create_connection(l.getsockname()); b, _ = l.accept()
+while True: a.send(b"x"); b.recv(1); time.sleep(0.1)`
+	s.Do(t, "run", "mover", "--host", "alpha", "--", "python3", "-c", talker)
 	s.Move(t, "mover", "beta")
 
 	// Nothing goes from the newer version to the older one.
@@ -48,6 +52,12 @@ func TestHostsUpgradeCRIUOneAtATime(t *testing.T) {
 	s.AwaitHost(t, "alpha", "alpha reports its new version", func(h api.Host) bool { return h.Facts.Engine.Version == newer })
 	s.Do(t, "restore", "idle", "--dir", dir, "--host", "alpha")
 	s.Move(t, "mover", "alpha")
+	s.Move(t, "mover", "beta")
+	for _, m := range s.Workers { // one that stayed would block the connection when the service returns
+		fixture.Until(t, m.Name+" has no network lock", func(ctx context.Context) error {
+			return m.Command(ctx, "sh", "-c", "! nft list tables | grep CRIU-").Run()
+		})
+	}
 	s.Do(t, "protect", "stayer", "--every", "1h")
 	s.Do(t, "drill", "stayer")
 	if found := fixture.Problems(s.Health(t), reason.EngineUntested, ""); len(found) > 0 {

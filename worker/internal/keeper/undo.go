@@ -47,7 +47,7 @@ func (c *Client) Images() string {
 	return images
 }
 
-// NetworkLock returns the name of the nftables table that the dump left in the tree's network namespace, or "". It
+// NetworkLock returns the criu.LockName of the table that the dump left in the tree's network namespace, or "". It
 // works without a keeper.
 func (c *Client) NetworkLock() string {
 	images := c.Images()

@@ -43,7 +43,7 @@ type Place struct {
 	Placeholder int `json:"seat,omitempty"`
 	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.Counter.
 	PidCounter int `json:"pid_counter,omitempty"`
-	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".
+	// Lock is the criu.LockName of the table with which a dump locked a stopped tree's connections, or "".
 	Lock string `json:"lock,omitempty"`
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/google/nftables"
@@ -101,7 +102,7 @@ func (h *Host) Disconnect(ctx context.Context, s workload.Spec) error {
 }
 
 // RemoveLock removes a dump's network lock from the host's network. For a tree with its own namespace it does nothing,
-// because that is deleted as a whole.
+// because that is deleted as a whole. table is a criu.LockName: the beginning of the table's name.
 func (h *Host) RemoveLock(s workload.Spec, table string) error {
 	if s.HasOwnNetwork() || table == "" {
 		return nil
@@ -110,9 +111,15 @@ func (h *Host) RemoveLock(s workload.Spec, table string) error {
 	if err != nil {
 		return errs.New(errs.Failed, "open nftables: %w", err)
 	}
-	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: table}
-	c.AddTable(t) // so that deleting one that is gone is not an error
-	c.DelTable(t)
+	tables, err := c.ListTablesOfFamily(nftables.TableFamilyINet)
+	if err != nil {
+		return errs.New(errs.Failed, "list nft tables: %w", err)
+	}
+	for _, t := range tables {
+		if strings.HasPrefix(t.Name, table) {
+			c.DelTable(c.AddTable(t)) // with the add, deleting one that has just gone is not an error
+		}
+	}
 	return errs.WrapAs(errs.Failed, c.Flush(), "remove CRIU's network lock %s", table)
 }
 
