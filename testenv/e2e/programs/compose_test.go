@@ -9,6 +9,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // composeProject is nginx, an application and PostgreSQL. The application counts in the database over one connection, and
@@ -162,6 +163,36 @@ END
 	for _, m := range s.Workers {
 		soon(t, m, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
 	}
+}
+
+func TestAContainerThatWasCreatedAnewJustBeforeAPowerCutComesBack(t *testing.T) {
+	s := dockerCluster(t, "")
+	const plain = "docker run -d --name plain --restart always --stop-timeout 1 small redis-server --port 7000"
+	on(t, s.Alpha, `mkdir /srv/shop; cd /srv/shop; echo 'services: {db: {image: small, container_name: db, restart: always, command: [redis-server]}}' > compose.yaml
+		docker compose up -d 2>&1; `+plain)
+	names, was := []string{"db", "plain"}, map[string]api.Workload{}
+	for _, name := range names {
+		s.Do(t, "adopt", name, "--container", "docker:"+name, "--host", "alpha")
+		s.Do(t, "protect", name, "--every", "1h")
+		newestPoint(t, s, name)
+		was[name] = s.Workload(t, name)
+	}
+	on(t, s.Alpha, "docker stop db plain; docker rm db plain")
+	for _, name := range names {
+		s.AwaitState(t, name, workload.Exited)
+	}
+	on(t, s.Alpha, "systemctl kill --kill-whom main -s STOP drover-worker; cd /srv/shop; docker compose up -d 2>&1; "+plain)
+	powerOff(t, s.Alpha)
+
+	ceres := s.Coordinators[0]
+	fixture.Check(t, ceres.Daemon.Kill(t.Context()))
+	powerOn(t, s.Alpha)
+	soon(t, s.Alpha, `[ $(docker ps -qf status=exited | wc -l) = 2 ] && ! docker start db && ! docker start plain`)
+	fixture.Check(t, ceres.Restart(t.Context()))
+	for _, name := range names {
+		awaitNext(t, s, was[name], workload.HostDown)
+	}
+	on(t, s.Alpha, `[ "$(ls /srv/shop)" = compose.yaml ] && [ $(ls /etc/tmpfiles.d/drover-*.conf | grep -c '[0-9a-f]\{64\}') = 2 ]`)
 }
 
 func TestComposeStartsNoServiceThatIsElsewhere(t *testing.T) {

@@ -112,13 +112,18 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 	}
 	boots := false
 	if r.Service.Name != "" {
-		ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+		asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
 		defer cancel()
-		now, err := r.Service.Now(ctx)
+		now, err := r.Service.Now(asking)
 		if err != nil {
 			return err
 		}
-		boots = fo.Projects.AfterBoot(ctx, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
+		if now, err = fo.pinReplacement(ctx, &r, now); err != nil {
+			return err
+		}
+		asking, cancel = context.WithTimeout(ctx, services.AskTimeout)
+		defer cancel()
+		boots = fo.Projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
 	r.Apply(fo.Registry.Boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
 	e.KeepLocked(r)
