@@ -133,6 +133,33 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 	}
 }
 
+func TestAUnitThatIsInstalledAfterTheMoveStartsNoSecondCopy(t *testing.T) {
+	s := unitCluster(t)
+	startBeats(t, s)
+	s.Do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
+	first := beatsProperty(t, s, "MainPID")
+	failsProbation(t, s, "beats", s.Beta, func() { on(t, s.Beta, "kill -9 "+first) })
+	on(t, s.Beta, "[ ! -e /etc/systemd/system/beats.service.d ]")
+
+	s.Move(t, "beats", "beta")
+	fixture.Check(t, os.WriteFile(s.Beta.Path("/etc/systemd/system/beats.service"), []byte(beatsUnit), 0o644))
+	on(t, s.Beta, "systemctl daemon-reload")
+	skipsStart(t, s.Beta, "beats")
+	fixture.Check(t, s.Beta.Restart(t.Context()))
+	s.AwaitWell(t, time.Now())
+	skipsStart(t, s.Beta, "beats")
+	if all := serviceProcesses(t, s.Beta); all != first {
+		t.Errorf("beta has the processes %q for %s", all, first)
+	}
+
+	s.Refuses(t, errs.Refused, []string{"does not run under"}, "restart", "beats")
+	s.Do(t, "stop", "beats")
+	s.Do(t, "start", "beats")
+	on(t, s.Beta, `[ "$(pgrep -f '[b]eats.py')" = $(systemctl show -P MainPID beats) ] && [ ! -e /etc/systemd/system/beats.service.d ]`)
+	s.Move(t, "beats", "alpha")
+	skipsStart(t, s.Beta, "beats")
+}
+
 func forgottenUnitIsItsManagersAgain(t *testing.T, s *fixture.Cluster) {
 	startBeats(t, s)
 	adopt := func() { s.Do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha") }

@@ -73,7 +73,8 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could make the service's sandbox", inv.Unit)
 		f.List[len(f.List)-1].InPoints = true
 	case o.Cgroup == "":
-		f.Warn(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host)+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the service runs without it", inv.Unit)
+		f.Warn(check, "before the move, "+f.PrepareOr(inv, "install the service here, as it is on "+inv.Host)+"; after it, install it by hand, then stop and start it with drover",
+			"systemd has no unit %s here, or it is masked: the service runs without it, and is not restarted after a crash", inv.Unit)
 	case o.Runs:
 		f.Refuse(check, "systemctl stop "+inv.Unit, "%s runs here already: this would be a second copy", inv.Unit)
 	case o.Off && inv.Boots:

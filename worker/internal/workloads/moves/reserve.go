@@ -113,6 +113,7 @@ func (mv *Mover) reserve(
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
 	}
+	r.Probation = r.Probation || r.Spec.Find.Unit != "" && r.Service.Name == "" // its unit is claimed only if it stays
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
@@ -354,7 +355,8 @@ func (s *reservation) Keep(ctx context.Context) error {
 	}
 	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
+	_ = s.mover.Services.RearmLocked(soon, s.e)     // try before the migration ends; Supervise retries and logs
+	_ = s.mover.Services.ClaimUnitLocked(soon, s.e) // the guard retries and reports
 	s.mover.Follower.Supervise(s.e)
 	return nil
 }

@@ -93,8 +93,8 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 	return ex.Follower.AwaitStart(ctx, e, &was, began), nil
 }
 
-// runsWithoutManager explains why an adopted tree that no manager runs cannot be restarted. Releases before 0.3.0 could
-// restore a unit's tree outside the unit, which then stays disarmed until the next start.
+// runsWithoutManager explains why an adopted tree that no manager runs cannot be restarted. The unit of a tree
+// that has arrived without it stays disarmed until the next start.
 func runsWithoutManager(r records.Record) error {
 	name := r.Spec.Name
 	if r.Service.Name == "" {

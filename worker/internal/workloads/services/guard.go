@@ -82,6 +82,9 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 				problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", err))
 			}
 		}
+		if err := g.claim(ctx, r); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting twice", err))
+		}
 		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
 			delete(g.of, r.Spec.Name)
 			continue
@@ -98,6 +101,17 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		}
 	}
 	return problems
+}
+
+// claim calls ClaimUnitLocked for a tree that has just arrived without its unit.
+func (g *guard) claim(ctx context.Context, r records.Record) (err error) {
+	if !g.services.runsOutsideUnit(r) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	g.tryLocking(ctx, r.Spec.Name, func(e *registry.Entry, _ records.Record) { err = g.services.ClaimUnitLocked(ctx, e) })
+	return err
 }
 
 // awayNotes returns, for a workload that has no tree here, the marker files that say which of its unit or compose files

@@ -84,7 +84,7 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 		return err
 	}
 	rc.Follower.Follow(e)
-	return rc.claimUnitLocked(ctx, e)
+	return rc.Services.ClaimUnitLocked(ctx, e)
 }
 
 // checkServiceLocked makes a record and its service agree again, because a worker may have died between changing the

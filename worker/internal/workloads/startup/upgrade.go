@@ -6,12 +6,9 @@ import (
 	"syscall"
 
 	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
-	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
-	"drover/worker/internal/workloads/registry"
 )
 
 // updateDropIns brings the drop-ins of earlier releases up to date. Call it before any service is changed.
@@ -79,19 +76,4 @@ func (rc *Reconciler) findService(ctx context.Context, r *records.Record) {
 		rc.Log.Warn("cannot determine an adopted tree's service manager", "workload", r.Spec.Name, "error", err)
 	}
 	r.Service.Service = watch.Service
-}
-
-// claimUnitLocked disarms the unit of a tree that an earlier release has restored without it. The caller holds e's
-// lock.
-func (rc *Reconciler) claimUnitLocked(ctx context.Context, e *registry.Entry) error {
-	r := e.Record()
-	if r.Service.Name != "" || r.State != workload.Running && r.State != workload.Stopped {
-		return nil
-	}
-	as := r
-	if err := drivers.For(r.Spec).Target.ExpectService(ctx, rc.Here, &as, workerapi.Inventory{}); err != nil {
-		return err
-	}
-	r.Service.Service = as.Service.Service
-	return rc.Services.DisarmLocked(ctx, &r, false)
 }
