@@ -295,5 +295,5 @@ func tooFew(w record.Workload, have int, not []string, fix string) reason.Reason
 	if slices.Equal(w.Protection.To, []string{w.Owner}) {
 		return why.WithCommand("its --to allows no other host; name one: drover protect %s --to HOST", w.Name)
 	}
-	return why.WithCommand("bring a silent host back, let another host join, or name others: drover protect %s --to HOST", w.Name)
+	return why.WithCommand("uncordon a host, bring a silent one back, let another join, or name others: drover protect %s --to HOST", w.Name)
 }

@@ -122,7 +122,8 @@ func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (
 	if len(points) > 0 {
 		next := "drover drain " + host + " moves them, if another host can keep them"
 		if why := reason.Find(ms.status.Points.HostReasons(s.Hosts[host]), reason.PointsStay); why.Code != "" {
-			next = why.Text + "; uncordon a host, let one join, or allow more: drover protect " + points[0] + " --to anywhere"
+			next = why.Text + "; uncordon a host, let one join, or allow more: drover protect " + points[0] + " --to anywhere" +
+				"; with no third host, do without points meanwhile: drover unprotect " + points[0]
 		}
 		all = append(all, reason.New(reason.HostInUse, "%s keeps restore points of %s, and no host that stays has the newest", host, base.Listed(points)).
 			WithCommand("%s", next))
