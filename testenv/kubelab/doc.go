@@ -5,8 +5,9 @@
 //
 // Start with New, and then Install.
 //
-// `make demo-kube DEMO=--empty` keeps such a cluster up. In DEMO, --keep shows the demo first, --name names the bed,
-// and --drover and --drover-kube name programs that are already built.
+// `make demo-kube DEMO=--empty` keeps such a cluster up until ctrl-C, with drover-kube and the nodes alpha, beta and
+// gamma. It needs micromamba. In another terminal, `bin/testbed exec kube ceres bash` has kubectl and helm. In DEMO,
+// --keep shows the demo first, --name names the bed, and --drover and --drover-kube name programs that are already built.
 //
 // # What the cluster has
 //

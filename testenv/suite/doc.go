@@ -18,6 +18,14 @@
 // `make NAME` is short for `make test-long SLICE=NAME`. A slice that has never passed is expected to take ten minutes.
 // .ci/run ends with the 20 slowest tests, the failures and the time of each stage.
 //
+// # Keeping a test steady
+//
+//   - All chance comes from DROVER_SEED, 1 by default, through internal/testseed. A test prints its seed.
+//   - Test a timeout in a testing/synctest bubble. Test a delay by its cause, such as a packet or a neighbour's state.
+//   - Wait for a condition: with testwait.Until in unit tests, and on hosts for what the cluster records or with
+//     hosttest.Eventually. Their limits only detect hangs. A shorter limit says on its line why a busy machine keeps it.
+//   - internal/layout enforces the rule on chance, and outside the tests of whole clusters the rules on time.
+//
 // # When a test fails
 //
 // A test on hosts that fails, or is within 45 s of its time limit, prints the machine's longest stall and any jump of
