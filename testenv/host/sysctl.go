@@ -2,10 +2,13 @@ package host
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"drover/internal/errs"
 )
 
 // applySysctls sets those of Debian's kernel parameters that belong to a network namespace. All others would change the
@@ -29,7 +32,8 @@ func applySysctls(plan) error {
 	if out, err := exec.Command("/usr/lib/systemd/systemd-sysctl", "--prefix=/net").CombinedOutput(); err != nil {
 		return fmt.Errorf("systemd-sysctl: %w: %s", err, out)
 	}
-	return nil
+	// Debian's kernels have Multipath TCP on, and Go's listeners then use it. Others turn it off in each new namespace.
+	return errs.Except(os.WriteFile("/proc/sys/net/mptcp/enabled", []byte("1"), 0), fs.ErrNotExist)
 }
 
 // networkSysctls returns the lines of a file in sysctl.d that are about the network. The kernel shows a network namespace
