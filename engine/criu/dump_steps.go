@@ -185,7 +185,7 @@ func (d *dump) lockTraffic() error {
 		}
 	}
 	if d.locksEach {
-		return lockConnections(d.tree.Pid, lockOf(d.s.images))
+		return lockConnections(d.tree.Pid, lockTable(d.s.images))
 	}
 	return nil
 }

@@ -118,18 +118,22 @@ func isConsequence(text string) bool {
 	return false
 }
 
-var runIDLine = regexp.MustCompile(`CRIU run id = ([0-9a-f-]{36})`)
+var (
+	runIDLine   = regexp.MustCompile(`CRIU run id = ([0-9a-f-]{36})`) // it names what a dump leaves outside the tree
+	versionLine = regexp.MustCompile(`Version: (\d+\.\d+)`)
+)
 
-// runID returns CRIU's run id from its log, or "". CRIU uses it to name what a dump leaves outside the tree.
-func runID(images *os.File, logFile string) string {
-	f, err := os.Open(osfile.Path(images, logFile))
+// inLogHead returns what the group of a pattern matches last in the first lines of a dump's log, or "". Those are there
+// once for the process and once for the request.
+func inLogHead(images *os.File, line *regexp.Regexp) string {
+	f, err := os.Open(osfile.Path(images, dumpLog))
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	head := make([]byte, 16<<10) // the id is in the first lines, once for the process and once for the request
+	head := make([]byte, 16<<10)
 	n, _ := io.ReadFull(f, head)
-	all := runIDLine.FindAllSubmatch(head[:n], -1)
+	all := line.FindAllSubmatch(head[:n], -1)
 	if len(all) == 0 {
 		return ""
 	}

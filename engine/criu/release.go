@@ -70,12 +70,20 @@ func LockName(images string) string {
 
 // lockOf returns the LockName of an open directory.
 func lockOf(images *os.File) string {
-	id := runID(images, dumpLog)
+	name := lockTable(images)
+	return name[:min(len(name), longestLock)]
+}
+
+// lockTable returns the whole name that the CRIU of a dump gives its table, and removes in a restore; or "".
+func lockTable(images *os.File) string {
+	id := inLogHead(images, runIDLine)
 	if id == "" {
 		return ""
 	}
-	name := lockPrefix + id
-	return name[:min(len(name), longestLock)]
+	if engine.Older(inLogHead(images, versionLine), "4.3") {
+		return (lockPrefix + id)[:longestLock]
+	}
+	return lockPrefix + id
 }
 
 // Unrepair turns TCP_REPAIR off on every TCP socket of a process that has it on, through copies of its descriptors

@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -131,6 +132,8 @@ func socketsAndEpolls(t *testing.T, dir string) map[string]string {
 			text := fmt.Sprint(d.GetType(), " ", d.GetFlags())
 			if s := files[d.GetId()].GetIsk(); s != nil {
 				s.Id = new(uint32(0))
+				ofRoot := []byte{0xa8, 0x01, 0} // the field uid of CRIU 4.3; a socket without it is root's too
+				s.ProtoReflect().SetUnknown(bytes.TrimPrefix(s.ProtoReflect().GetUnknown(), ofRoot))
 				text += prototext.Format(s) + fmt.Sprintf("%x", s.ProtoReflect().GetUnknown())
 				for _, stream := range recordsOf[tcpstream.TcpStreamEntry](t, filepath.Join(dir, fmt.Sprintf("tcp-stream-%x.img", s.GetIno()))) {
 					stream.Timestamp = nil

@@ -123,6 +123,8 @@ func tasksIn(t *testing.T, dir string) map[string]string {
 		dirs, memory := recordsOf[fs.FsEntry](t, in("fs-%d.img", pid))[0], recordsOf[mm.MmEntry](t, in("mm-%d.img", pid))[0]
 		all[fmt.Sprint("directories of ", pid)] = fmt.Sprint(files[dirs.GetCwdId()], files[dirs.GetRootId()], dirs.GetUmask())
 		for _, m := range memory.GetVmas() {
+			const notAccountable = 1 << 18 // since CRIU 4.3, which restores a mapping without it as 4.2 does
+			m.Status = new(m.GetStatus() &^ notAccountable)
 			file := ""
 			if m.GetFlags()&unix.MAP_ANONYMOUS == 0 {
 				file, m.Shmid = names[uint32(m.GetShmid())], nil
