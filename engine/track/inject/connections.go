@@ -38,7 +38,8 @@ func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, er
 }
 
 // Offer says how plain forks can take their connections and epoll files from the injector, by their pids in the tree. Install then
-// skips those forks. It leaves out a fork whose connections are not all built.
+// skips those forks. It leaves out a fork whose connections are not all built. It offers nothing if the kernel does not let
+// the tree take descriptors from the injector.
 func (i *Injector) Offer(ctx context.Context, root int, forks []int) (offered map[int]cloning.Carried, err error) {
 	err = i.askWithFile(ctx, request{Pid: root, Offer: true}, forks, &offered)
 	return offered, err
@@ -87,6 +88,9 @@ func offer(root, order int) (map[int]cloning.Carried, error) {
 	var forks []int
 	if err := errors.Join(readJSON(order, &forks), stash.Wait(), stash.CheckNetwork(root)); err != nil {
 		return nil, err
+	}
+	if may, err := mayTakeFDs(root); !may {
+		return offered, err
 	}
 	slices.Sort(forks)
 	for i, pid := range stash.Pids() {
