@@ -408,12 +408,13 @@ func saysMore(t *testing.T, s *fixture.Cluster, name, figure string, than int) (
 // doctorSaysHowToMend starts programs as people do and asks the doctor, who refuses them; as the doctor
 // says, they move (TestProgramsMove).
 func doctorSaysHowToMend(t *testing.T, s *fixture.Cluster) {
+	const withMPTCP = "echo 1 > /proc/sys/net/mptcp/enabled && " // in the service's own network, as Debian's kernels have it
 	for _, c := range []struct {
 		name, address, mend string
 		command             []string
 		why                 string
 	}{
-		{"api", "10.77.0.55", "GODEBUG=multipathtcp=0", []string{"httpd", "-listen", "10.77.0.55:8080"}, "MPTCP"},
+		{"api", "10.77.0.55", "GODEBUG=multipathtcp=0", []string{"sh", "-c", withMPTCP + "exec httpd -listen 10.77.0.55:8080"}, "MPTCP"},
 		{"site", "10.77.0.54", "--io-uring", []string{"node", "-e", nodeServer}, "io_uring"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
