@@ -115,6 +115,8 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	switch s.Do {
 	case "start":
 		o.Status, err = h.Start(ctx, s.Spec, s.Epoch)
+	case "replace-keeper":
+		err = h.keepers.Replace(ctx, h.registry.Entry(s.Name), s.Pid, 0)
 	case "list":
 		o.List, err = h.Workloads(ctx)
 	case "get":

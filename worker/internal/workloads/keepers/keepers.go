@@ -5,6 +5,7 @@ package keepers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"sync/atomic"
@@ -63,14 +64,19 @@ func (ks *Keepers) AwaitEnd(ctx context.Context, e *registry.Entry, pid int, bir
 	}
 }
 
-// Replace starts another keeper for a tree that lives.
+// Replace starts another keeper for a tree that lives. If the tree has ended meanwhile, it ends that keeper again: the
+// tree's clean-up may be past that step.
 func (ks *Keepers) Replace(ctx context.Context, e *registry.Entry, pid int, birth uint64) error {
 	r := e.Record()
+	_, absent := ks.Here.Keeper(e.Name).Pid(ctx)
 	k, err := ks.Here.Spawn(ctx, r.Spec, r.Place)
 	if err != nil {
 		return err
 	}
-	return k.Watch(ctx, pid, birth)
+	if err = k.Watch(ctx, pid, birth); err != nil && errs.KindOf(err) == errs.NotFound && absent != nil {
+		return errors.Join(err, ks.Here.QuitKeeper(ctx, e.Name))
+	}
+	return err
 }
 
 // ReparentToInit reparents a restored tree's root to the host's init, because a service manager sees only its own
