@@ -191,10 +191,11 @@ func (s *site) awaitBucket() {
 		now, instants := time.Now(), map[int64]bool{}
 		s.Do(s.t, "protect", s.name, "--detach", "--offsite-keep", fmt.Sprintf("24x1h,%dx1d", 8+days))
 		s.awaitMembers("have a new point in the bucket", func(w api.Workload) bool {
-			return w.Offsite != nil && w.Newest != nil && w.Offsite.Newest.After(now) && w.Offsite.Newest.Equal(w.Newest.Time)
+			// Only the first point of each second goes there.
+			return w.Offsite != nil && w.Newest != nil && w.Offsite.Newest.After(now) && w.Offsite.Newest.Unix() == w.Newest.Time.Unix()
 		})
 		for _, w := range fixture.Read(s.t, s.Cluster, (*client.Client).Workloads) {
-			instants[w.Newest.Time.UnixNano()] = true
+			instants[w.Newest.Time.UnixNano()], instants[w.Offsite.Newest.UnixNano()] = true, true
 		}
 		if len(instants) == 1 {
 			return
