@@ -31,6 +31,12 @@ type Service struct {
 	Data []string `json:"data,omitempty"`
 }
 
+// LacksUnit reports whether the workload was adopted by its unit, and has no Service on this host.
+func (r Record) LacksUnit() bool {
+	t := r.Spec.Traits()
+	return t.MayBeService && t.Supervised && r.Service.Name == ""
+}
+
 // MarkReturn notes that the service is to be given back to its manager, if it is disarmed or pinned.
 func (s *Service) MarkReturn() { s.change((*restart.Service).RequestRearm) }
 

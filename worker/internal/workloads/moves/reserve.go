@@ -113,7 +113,7 @@ func (mv *Mover) reserve(
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
 	}
-	r.Probation = r.Probation || r.Spec.Find.Unit != "" && r.Service.Name == "" // its unit is claimed only if it stays
+	r.Probation = r.Probation || r.LacksUnit() // its unit is claimed only if it stays
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}

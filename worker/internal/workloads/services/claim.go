@@ -13,7 +13,7 @@ import (
 // lacked the unit, or an earlier release has restored the tree.
 func (sc *Controller) runsOutsideUnit(r records.Record) bool {
 	stays := (r.State == workload.Running || r.State == workload.Stopped) && !r.Probation
-	return stays && r.Spec.Find.Unit != "" && r.Service.Name == "" && !r.Place.Foreign && !sc.Here.Drill && supervisor.Booted()
+	return stays && r.LacksUnit() && !r.Place.Foreign && !sc.Here.Drill && supervisor.Booted()
 }
 
 // ClaimUnitLocked disarms the unit of a tree that runs outside it, even if the unit does not exist: its package would
