@@ -424,7 +424,8 @@ type Finding struct {
 	InPoints bool `json:"in_points,omitempty" since:"5"`
 	// Resettable is true if the finding is about connections, and does not block a move that may reset them.
 	Resettable bool `json:"resettable,omitempty" since:"6"`
-	// With names another workload on the source. The finding does not block the move if the named workload moves too.
+	// With names another workload. The source's finding does not block the move if that workload moves too. Either
+	// host's does not block restore points that are taken together with that workload's.
 	With string `json:"with,omitempty" since:"6"`
 	// Live is true if the finding applies only to live moves, although other findings of its check apply to cold moves
 	// too.

@@ -288,3 +288,24 @@ func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 	fixture.Dial(t, s.Client, "10.77.0.64:8000")
 	back.does(`accept("again", "door")`)
 }
+
+func TestTheFormerHostOfASetWithAVolumeInCommonKeepsItsPoints(t *testing.T) {
+	s := newCluster(t)
+	members := []string{"one", "two"}
+	for _, name := range members {
+		s.Do(t, "run", name, "--host", "alpha", "--volume", "/srv/both:/srv/both", "--", "sleep", "100000")
+	}
+	s.Do(t, "label", "workload", "one", "two", api.SetLabel+"=both")
+	s.Do(t, "protect", "both", "--every", "1s")
+	for _, hosts := range [][2]*cluster.Member{{s.Alpha, s.Beta}, {s.Beta, s.Alpha}} {
+		from, to := hosts[0], hosts[1]
+		on(t, from, "echo "+from.Name+" > /srv/both/file")
+		for _, name := range members {
+			awaitPoint(t, s, name)
+		}
+		powerOff(t, from)
+		s.Do(t, "recover", "one", "--off", from.Name, "--reason", "a test has switched it off")
+		on(t, to, "grep "+from.Name+" /srv/both/file")
+		powerOn(t, from) // it still lists both members, with their volume
+	}
+}

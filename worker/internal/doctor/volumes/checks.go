@@ -15,7 +15,7 @@ import (
 func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
 	for _, v := range all {
 		checkReach(f, v)
-		checkOverlaps(f, v)
+		checkOverlaps(f, v, false)
 		var writers []base.Owner
 		for _, u := range v.users {
 			if u.writes {
@@ -47,7 +47,7 @@ func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeF
 			continue
 		}
 		checkReach(f, v)
-		checkOverlaps(f, v)
+		checkOverlaps(f, v, true)
 		checkOwnMounts(f, v)
 		if len(v.users) > 0 {
 			f.Refuse("volumes", "stop it, or choose another target", "the directory of volume %s is in use here by %s: %s",
@@ -71,10 +71,13 @@ func checkReach(f *base.Findings, v volumeFacts) {
 }
 
 // checkOverlaps refuses a volume whose directory overlaps another workload's volume, or has a foreign mount below it.
-func checkOverlaps(f *base.Findings, v volumeFacts) {
-	if len(v.others) > 0 {
+func checkOverlaps(f *base.Findings, v volumeFacts, isTarget bool) {
+	for _, other := range v.others {
 		f.Refuse("volumes", "give each service a directory of its own, or mark the volume :shared if every host sees the same files; remove a service that has ended",
-			"the directory of volume %s also has a volume of service %s", v.dir, base.Some(v.others))
+			"the directory of volume %s also has a volume of service %s", v.dir, withStates(other))
+		if isTarget { // it may be an old copy of another member, which the recovery of their set replaces too
+			f.List[len(f.List)-1].With = other.Name
+		}
 	}
 	if len(v.mounts) > 0 {
 		f.Refuse("volumes", "mount it elsewhere, or unmount it",

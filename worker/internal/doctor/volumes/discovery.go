@@ -202,7 +202,7 @@ func obstacles(
 		case len(users[i]) > 0:
 			why[i] = "it is also used by " + base.Who(ownersOf(users[i]))
 		case len(others) > 0:
-			why[i] = "it has a volume of service " + base.Some(others)
+			why[i] = "it has a volume of service " + withStates(others...)
 		case len(below) > 0:
 			why[i] = below[0].Mountpoint + " is mounted in it"
 		}

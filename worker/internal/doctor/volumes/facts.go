@@ -28,7 +28,7 @@ type volumeFacts struct {
 	disk      disk              // the file system that holds, or will hold, the files
 	notDir    bool              // the path exists and is not a directory
 	isDir     bool              // the path is a directory
-	others    []string          // this host's other workloads that have a volume there, above it or below it
+	others    []workload.Status // this host's other workloads that have a volume there, above it or below it
 	mounts    []string          // file systems that are mounted below it, with their type
 	own       []string          // mounts below it that are volumes of the same workload; they are not in mounts
 	inner     bool              // it lies in another volume of the workload
@@ -97,13 +97,22 @@ func measureVolumes(ctx context.Context, all []volumeFacts) error {
 
 // neighbours returns the other workloads whose volumes overlap dir. Exited ones count, because their files are still
 // there.
-func neighbours(name, dir string, here []workload.Status, m mounts.Table) (names []string) {
+func neighbours(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
 	for _, w := range here {
 		if w.Name != name && volumes.Meets(m, w.Spec, dir) {
-			names = append(names, w.Name+" ("+string(w.State)+")")
+			all = append(all, w)
 		}
 	}
-	return names
+	return all
+}
+
+// withStates returns text like "web (running), db (exited)".
+func withStates(all ...workload.Status) string {
+	var names []string
+	for _, w := range all {
+		names = append(names, w.Name+" ("+string(w.State)+")")
+	}
+	return base.Some(names)
 }
 
 // isVolume reports whether a path is the directory of one of the workload's volumes.

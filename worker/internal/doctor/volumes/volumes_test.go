@@ -24,7 +24,7 @@ func TestWhatSharesAVolumesDirectoryIsSaid(t *testing.T) {
 		details []string // of the target, or of the source if that is the only one
 	}{
 		{"nothing", volumeFacts{}, "", "", nil},
-		{"another service", volumeFacts{others: []string{"web2 (running)"}}, "NO-GO", "NO-GO", []string{"volume /srv/db also has a volume of service web2 (running)"}},
+		{"another service", volumeFacts{others: []workload.Status{{Name: "web2", State: workload.Running}}}, "NO-GO", "NO-GO", []string{"volume /srv/db also has a volume of service web2 (running)"}},
 		{"a mount below it", volumeFacts{mounts: []string{"/srv/db/wal (ext4)"}}, "NO-GO", "NO-GO", []string{"/srv/db/wal (ext4)"}},
 		{"a volume of its own that is mounted in it", volumeFacts{own: []string{"/srv/db/wal (ext4)"}}, "", "NO-GO", []string{"another one is mounted in it here: /srv/db/wal (ext4)"}},
 		{"who reads it", volumeFacts{users: []use{reader}}, "", "NO-GO", []string{"in use here by process 812 (rsync): /srv/db/wal/1"}},
