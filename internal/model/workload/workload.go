@@ -172,6 +172,8 @@ type Status struct {
 	// KeepStopped lists the processes that were already stopped when the whole tree was stopped, by their pids in the
 	// tree's namespace.
 	KeepStopped []int `json:"-"`
+	// Unit is the systemd unit that the host keeps for the tree, which may run outside it. Only that host knows it.
+	Unit string `json:"-"`
 	// Trouble describes a problem with the tree that its host keeps retrying, or is "".
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when it was first seen since the worker started

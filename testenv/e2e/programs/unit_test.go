@@ -160,6 +160,53 @@ func TestAUnitThatIsInstalledAfterTheMoveStartsNoSecondCopy(t *testing.T) {
 	skipsStart(t, s.Beta, "beats")
 }
 
+func TestAUnitThatItsTargetLacksIsDisarmedForAServiceThatWasAdoptedByPid(t *testing.T) {
+	s := unitCluster(t)
+	startBeats(t, s)
+	first := beatsProperty(t, s, "MainPID")
+	s.Do(t, "adopt", "beats", "--pid", first, "--host", "alpha")
+	const file = "/etc/systemd/system/beats.service"
+	installs := func() {
+		t.Helper()
+		fixture.Check(t, os.WriteFile(s.Beta.Path(file), []byte(beatsUnit), 0o644))
+		on(t, s.Beta, "systemctl daemon-reload; systemctl -q enable beats")
+		skipsStart(t, s.Beta, "beats")
+	}
+	const uninstall = "systemctl -q disable beats; rm " + file + "; systemctl daemon-reload"
+
+	t.Log("it is installed during a move, which is rolled back")
+	failsProbation(t, s, "beats", s.Beta, func() { installs(); on(t, s.Beta, "kill -9 "+first) })
+	soon(t, s.Beta, "[ ! -e "+file+".d ]")
+	on(t, s.Beta, uninstall)
+
+	t.Log("and after a move; the next host's unit takes the service over")
+	s.Move(t, "beats", "beta")
+	installs()
+	on(t, s.Beta, uninstall)
+	s.Move(t, "beats", "alpha")
+	soon(t, s.Alpha, "[ $(systemctl show -P MainPID beats) = "+first+" ]")
+	s.Do(t, "rm", "--force", "beats")
+	s.Do(t, "rearm", "beats", "--host", "beta", "--old-data")
+
+	t.Log("and after a recovery, which brings no unit of a package along")
+	on(t, s.Alpha, "systemctl -q disable beats; mv "+file+" /usr/lib/systemd/system; systemctl -q enable --now beats")
+	s.Do(t, "adopt", "beats", "--pid", beatsProperty(t, s, "MainPID"), "--host", "alpha")
+	s.Do(t, "protect", "beats", "--every", "1h")
+	newestPoint(t, s, "beats")
+	powerOff(t, s.Alpha)
+	s.Do(t, "recover", "beats", "--off", "alpha", "--reason", "a test has switched it off")
+	installs()
+
+	t.Log("after a boot, the unit runs the only copy")
+	powerOn(t, s.Alpha)
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	s.AwaitWell(t, time.Now())
+	s.Do(t, "start", "beats")
+	soon(t, s.Beta, `[ "$(pgrep -f '[b]eats.py')" = $(systemctl show -P MainPID beats) ]`)
+	skipsStart(t, s.Alpha, "beats")
+}
+
 func forgottenUnitIsItsManagersAgain(t *testing.T, s *fixture.Cluster) {
 	startBeats(t, s)
 	adopt := func() { s.Do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha") }

@@ -129,7 +129,7 @@ type Target interface {
 	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
 	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots,
-	// Container and Protected.
+	// Cold, Container and Protected.
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Prepare creates the place that r plans, and returns its keeper. The workload's address passes no traffic yet.
 	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)

@@ -24,7 +24,7 @@ func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, und
 	if err != nil && errs.KindOf(err) != errs.Refused {
 		return err
 	}
-	tree.Inv.Unit = cmp.Or(watch.Service.Name, supervisor.Systemd(w.Spec.Find.Unit).Name)
+	tree.Inv.Unit = cmp.Or(watch.Service.Name, w.Unit, supervisor.Systemd(w.Spec.Find.Unit).Name)
 	tree.Inv.Boots, tree.Inv.Hardening = watch.Boots, watch.Hardening
 	tree.Inv.DeniesWriteExec = slices.Contains(watch.Hardening, "MemoryDenyWriteExecute=")
 	watch.Triggers = slices.DeleteFunc(watch.Triggers, func(unit string) bool { return slices.Contains(tree.Inv.Jobs, unit) })

@@ -140,7 +140,7 @@ func (storer) Install(ctx context.Context, _ *resources.Host, r *records.Record,
 
 // ExpectService implements driver.Target. A tree that was a service is restored into the service's cgroup, so that the service's
 // limits cover all its memory. Meanwhile the manager does not know the tree and cannot start the service. Afterwards it
-// takes the tree over.
+// takes the tree over. A unit that this host lacks is disarmed too: installing its package would start a second copy.
 func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
 	s := r.Service
 	if named := supervisor.Systemd(cmp.Or(inv.Unit, s.Name, r.Spec.Find.Unit)); named != s.Service {
@@ -152,11 +152,12 @@ func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.R
 		return err
 	case offer.Runs:
 		return errs.New(errs.Conflict, "%s runs on this host already: this would be a second copy", s).WithNext("stop it with `systemctl stop %s`", s.Name)
-	case offer.Cgroup == "":
-		return nil // keep r as it is
+	case offer.Cgroup != "":
+		r.Place.Cgroup = filepath.Join(h.Mount, offer.Cgroup)
+	case s.Name == "" || !supervisor.Booted() || h.Drill, inv.Cold || r.Options.Seated: // the last two need the unit, and are refused
+		return nil
 	}
 	blocked, _, err := s.Blocked(ctx)
-	r.Place.Cgroup = filepath.Join(h.Mount, offer.Cgroup)
 	r.Service = records.Service{
 		Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed && blocked.IsZero(), Pinned: inv.Protected, Boots: inv.Boots,
 	}

@@ -113,7 +113,6 @@ func (mv *Mover) reserve(
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
 	}
-	r.Probation = r.Probation || r.LacksUnit() // its unit is claimed only if it stays
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
@@ -355,8 +354,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 	}
 	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	_ = s.mover.Services.RearmLocked(soon, s.e)     // try before the migration ends; Supervise retries and logs
-	_ = s.mover.Services.ClaimUnitLocked(soon, s.e) // the guard retries and reports
+	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
 	s.mover.Follower.Supervise(s.e)
 	return nil
 }

@@ -72,6 +72,9 @@ func (e *Entry) Status() workload.Status {
 		s.Trouble = e.reg.here.Router.Trouble(e.Name)
 	}
 	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
+	if r.Spec.Traits().MayBeService {
+		s.Unit = r.Service.Name
+	}
 	if r.State == workload.Stopped {
 		s.KeepStopped = r.KeepStopped
 	}

@@ -115,7 +115,7 @@ func (rs *Restorer) RestoreAs(
 	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
 	}
-	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
+	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Cold: m.FilesOnly, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
 		service.Container = &c.Needs
 	}

@@ -9,8 +9,8 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// runsOutsideUnit reports whether r's tree was adopted by its unit, and has come to stay on this host without it: the host
-// lacked the unit, or an earlier release has restored the tree.
+// runsOutsideUnit reports whether r's tree was adopted by its unit, and an earlier release has restored it on this host
+// without disarming the unit.
 func (sc *Controller) runsOutsideUnit(r records.Record) bool {
 	stays := (r.State == workload.Running || r.State == workload.Stopped) && !r.Probation
 	return stays && r.LacksUnit() && !r.Place.Foreign && !sc.Here.Drill && supervisor.Booted()

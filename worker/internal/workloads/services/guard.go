@@ -103,7 +103,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	return problems
 }
 
-// claim calls ClaimUnitLocked for a tree that has just arrived without its unit.
+// claim calls ClaimUnitLocked for a tree whose move to this host has ended after an upgrade.
 func (g *guard) claim(ctx context.Context, r records.Record) (err error) {
 	if !g.services.runsOutsideUnit(r) {
 		return nil
