@@ -1,6 +1,7 @@
 package points
 
 import (
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -102,4 +103,33 @@ func TestAHostTakesNoChangesThatItHasNoRoomToApply(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.next()
+}
+
+func TestTheLastPointOfATreeOutlivesAFullDisk(t *testing.T) {
+	b, disk := newSmallBed(t, "22m")
+	b.next()
+	b.next()
+	s := b.quiet("beta")
+	last := s.Points("db")[0]
+	had, filler := b.read(last), filepath.Join(disk, "filler")
+	b.idle("beta")
+	second := s.of("db").copy()
+	s.setPoint(second, nil) // as after a crash: the newest point is only in the log
+	if err := errors.Join(os.RemoveAll(second.dir), os.WriteFile(filler, make([]byte, 10<<20), 0o600), os.Remove(filepath.Join(b.volume, "large"))); err != nil {
+		t.Fatal(err)
+	}
+	smaller := workerapi.Protection{Epoch: 4, Every: 100 * time.Millisecond, Key: b.key, To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
+	if err := b.guard.Protect("db", smaller); err != nil {
+		t.Fatal(err)
+	}
+	b.until("the next tree's first point has been offered", func() bool {
+		return strings.Contains(b.guard.Status("db").Late, "has no room") || s.Points("db")[0].Epoch == 4
+	})
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	b.next()
+	if all := b.quiet("beta").Points("db"); len(all) != 2 || all[1].Compare(last) != 0 || b.read(all[1]) != had {
+		t.Errorf("%+v are kept, and the last of the earlier tree was %+v", all, last)
+	}
 }

@@ -183,7 +183,8 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 			return p, err
 		}
 	}
-	to, err := k.spare(key)
+	unsettled := k.settleForWhole(key)
+	to, err := k.spare()
 	if err != nil {
 		return p, err
 	}
@@ -213,6 +214,9 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	}
 	p = o.point(end.Time, sized(to.dir))
 	p.Dir, p.Hold, p.Number, p.Contents, p.Started = to.dir, end.Hold, end.Number, end.Contents, end.Started
+	if unsettled != nil && k.endsStay(p) { // the earlier tree's last point would go with the log
+		return p, unsettled
+	}
 	if first {
 		if err := k.s.checkQuota(p.Bytes); err != nil {
 			return p, err
@@ -227,8 +231,9 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	k.copying.Lock() // nobody is counting on the log or the base
 	defer k.copying.Unlock()
 	noRoom := checkDiskSpace(p.Bytes, to.dir)
+	ends := k.endsStay(p)
 	k.s.mu.Lock()
-	if old := k.newest(); old != nil && !sameStay(*old, p) { // that one stays, so the second copy is a third
+	if ends { // the newest point stays, so the second copy is a third
 		k.follower.noRoom = noRoom
 	}
 	gone := k.log
@@ -244,21 +249,41 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	return p, nil
 }
 
+// endsStay reports whether p is of a later tree or epoch than the newest point.
+func (k *kept) endsStay(p workerapi.Point) bool {
+	k.s.mu.Lock()
+	defer k.s.mu.Unlock()
+	old := k.newest()
+	return old != nil && !sameStay(*old, p)
+}
+
+// settleForWhole puts the newest point together, because a whole point ends the log. It returns an error only if
+// another attempt may succeed, for example when the disk has room again.
+func (k *kept) settleForWhole(key *atrest.Key) error {
+	k.copying.Lock()
+	defer k.copying.Unlock()
+	k.s.mu.Lock()
+	unusable := k.sides[k.base].point == nil || k.damagedLocked()
+	k.s.mu.Unlock()
+	if unusable {
+		return nil
+	}
+	err := k.follower.settle(key)
+	if err != nil {
+		k.s.warn("the newest restore point stays in parts until the next is whole", "dir", k.dir, "error", err)
+	}
+	return errs.Except(err, errNoKey, errBase)
+}
+
 // spare returns the side that a whole point may replace, locked: the other one has the newest point, or the last one
 // that is not apart.
-func (k *kept) spare(key *atrest.Key) (*side, error) {
+func (k *kept) spare() (*side, error) {
 	k.copying.Lock()
 	defer k.copying.Unlock()
 	k.s.mu.Lock()
 	base, second, n, damaged := k.sides[k.base].point, k.copy().point, k.shared(), k.damagedLocked()
 	k.s.mu.Unlock()
-	switch {
-	case base == nil, damaged:
-	case n > 0:
-		if err := k.follower.settle(key); err != nil {
-			k.s.warn("the newest restore point stays in parts until the next is whole", "dir", k.dir, "error", err)
-		}
-	case base.Apart && second != nil && !second.Apart:
+	if base != nil && !damaged && n == 0 && base.Apart && second != nil && !second.Apart {
 		k.s.mu.Lock()
 		gone := k.log
 		k.base, k.log = 1-k.base, nil
