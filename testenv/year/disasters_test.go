@@ -37,9 +37,7 @@ func (w *world) joinLocked(m *machine, forget string) {
 		w.bootLocked(m)
 		return w.on(m, program+" join --role "+role+m.identity()+" --token "+token.Token)
 	})
-	if w.ctx.Err() == nil {
-		w.must(m.Restart(w.ctx))
-	}
+	w.insist(m.Name+" starts", func() bool { w.bootLocked(m); return m.Restart(w.ctx) == nil }) // a first start needs room on the disk
 }
 
 // replaceWorker drains a host, removes it, and lets it join again.
