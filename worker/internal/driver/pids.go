@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -23,12 +24,13 @@ import (
 // the tree gets a new namespace if r plans one, or if one of its pids turns out to be in use on this host. In the second
 // case the hooks set r.Place.PidCounter, which later hooks may read.
 func PidHooks(h *resources.Host, r *records.Record) []hooks.Restore {
-	return []hooks.Restore{checkPids(r), pidNamespace(h, r)}
+	return []hooks.Restore{checkPids(h, r), pidNamespace(h, r)}
 }
 
 // checkPids returns the hook that restarts the restore with a pid namespace if one of the tree's pids is in use. Both the
-// tree and this host may have started processes since the restore was planned.
-func checkPids(r *records.Record) hooks.Restore {
+// tree and this host may have started processes since the restore was planned. A drill's keeper is confined, and cannot
+// enter a namespace that was not planned, so the whole drill has to begin again.
+func checkPids(h *resources.Host, r *records.Record) hooks.Restore {
 	return hooks.Restore{
 		Name: hooks.CheckPids,
 		ImagesReady: func(req engine.RestoreRequest) error {
@@ -38,6 +40,10 @@ func checkPids(r *records.Record) hooks.Restore {
 			wanted := pids.OfImages(files.Through(req.Images))
 			if !pids.AnyInUse(wanted) {
 				return nil
+			}
+			if h.Drill {
+				h.DrillPidTaken.Store(true)
+				return errors.New("a pid of the service has just been taken")
 			}
 			r.Place.PidCounter = pidns.Counter(wanted)
 			return fmt.Errorf("a pid of the service has just been taken: %w", hooks.ErrRestart)

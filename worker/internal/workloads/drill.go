@@ -76,8 +76,9 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"))
 	})
-	if set.End(failed); set != nil && errors.Is(failed, joint.ErrOtherInstant) { // a newer point has just arrived
-		return report, errs.New(errs.Conflict, "%w", failed)
+	outdated := set != nil && errors.Is(failed, joint.ErrOtherInstant) // a newer point has just arrived
+	if set.End(failed); outdated || own.here.DrillPidTaken.Load() {
+		return report, errs.New(errs.Conflict, "%w", failed) // the coordinator asks again
 	}
 	if failed == nil {
 		report.Restored = time.Since(report.Began)

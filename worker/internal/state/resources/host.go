@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/nftables"
 
@@ -54,6 +55,8 @@ type Host struct {
 	DrillLog string
 	// DrillFiles are the start files that a drill's copy sees in place of this host's.
 	DrillFiles startfiles.Set
+	// DrillPidTaken says that a drill's restore has failed because a pid was taken after its keeper had started.
+	DrillPidTaken atomic.Bool
 
 	// Wants returns the programs or root that this host lacks for an incoming tree. Vacant fails if a restore must not
 	// replace dir with a discovered directory. Both may be nil.

@@ -15,10 +15,13 @@ func PlanPids(log *slog.Logger, r *records.Record, wanted []int) {
 		return
 	}
 	here, err := pids.Read()
-	if len(here.Taken(wanted)) > 0 && here.FitInNamespace(wanted) {
-		r.Place.PidCounter = pidns.Counter(wanted)
-	} else if err == nil {
+	taken, fit := len(here.Taken(wanted)) > 0, here.FitInNamespace(wanted)
+	if err == nil && (!taken || !fit) {
 		err = here.Avoid(wanted)
+		taken = taken || pids.AnyInUse(wanted) // the counter may have reached them since it was read
+	}
+	if taken && fit {
+		r.Place.PidCounter = pidns.Counter(wanted)
 	}
 	if err != nil {
 		log.Warn("new processes may take an incoming tree's pids", "error", err)
