@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -60,6 +61,24 @@ func (s strangers) areUntouched(t *testing.T) {
 func hasNoInit(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	soon(t, m, "! pgrep -f '^drover keeper init'")
+}
+
+func TestADrillPassesIfAPidIsTakenDuringItsRestore(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid; systemd-run -q -u idle -p StandardOutput=null -p StandardError=null sleep 9999")
+	s.Do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
+	s.Do(t, "protect", "idle", "--every", "1h")
+	newestPoint(t, s, "idle")
+	const takeLate = `until compgen -G '/run/drover/drills/*/keepers/*'; do :; done
+		kill -STOP $0
+		until test -e /proc/$1; do echo $(($1 - 1)) > /proc/sys/kernel/ns_last_pid; sleep 9998 & done
+		kill -CONT $0; wait`
+	fixture.Check(t, os.WriteFile(s.Beta.Path("/srv/take"), []byte(takeLate), 0o644))
+	pid := pidsOf(t, s, "idle")[0]
+	on(t, s.Beta, `systemd-run -q bash -c '. /srv/take' $(systemctl show -P MainPID drover-worker) `+pid)
+	s.Do(t, "drill", "idle")
+	on(t, s.Beta, "grep -q 9998 /proc/"+pid+"/cmdline")
+	hasNoInit(t, s.Beta)
 }
 
 func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
