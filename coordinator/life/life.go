@@ -4,6 +4,7 @@
 package life
 
 import (
+	"cmp"
 	"time"
 
 	"drover/coordinator/record"
@@ -19,7 +20,7 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 		return nil
 	}
 	if st.Epoch != w.Epoch {
-		return missed(w, st, now)
+		return cmp.Or(missed(w, st, now), restartGivenUp(w, st))
 	}
 	switch st.State {
 	case workload.Exited, workload.Lost:
@@ -75,6 +76,18 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 		return Ended(w, st)
 	}
 	return nil
+}
+
+// restartGivenUp returns the end of a crashed tree that its owner will not start again after all. The owner has ceded it
+// for a recovery that has failed, and has not learned the epochs since.
+func restartGivenUp(w record.Workload, st workload.Status) record.Change {
+	awaited := w.Life == record.Exited && w.End.Failed() && w.End.Restarts()
+	if !awaited || st.Epoch > w.Epoch || st.State != workload.Exited || !st.End.Same(w.End) || st.End.Restarts() {
+		return nil
+	}
+	end := *w.End // it stays armed: as in missed, the report is no proof
+	end.Restarting, st.End = false, &end
+	return Ended(w, st)
 }
 
 // Outlived reports whether a host's tree must not run: at a later epoch, the record gave the workload to another host

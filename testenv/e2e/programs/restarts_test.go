@@ -406,3 +406,23 @@ func restartKeepsToItsData(t *testing.T, s *fixture.Cluster) {
 	awaitNext(t, s, w, workload.Crashed)
 	s.Do(t, "rm", "--force", "shop")
 }
+
+func TestACrashIsAnErrorOnceAFailedRecoveryHasEndedItsRestarts(t *testing.T) {
+	s := newCluster(t)
+	s.Do(t, "run", "job", "--host", "alpha", "--restart", "on-failure", "--volume", "/srv/job:/data", "--",
+		"sh", "-c", "until [ -e /data/broken ]; do sleep 0.2; done; exit 1")
+	s.Do(t, "protect", "job", "--every", "1h")
+	newestPoint(t, s, "job")
+	s.Do(t, "run", "in-the-way", "--host", "beta", "--volume", "/srv/job:/data", "--", "sleep", "100000")
+	on(t, s.Alpha, "touch /srv/job/broken")
+	hosttest.Eventually(t, "a recovery between two restarts has failed", func() bool {
+		s.Ask(t, "recover", "job", "--to", "beta")
+		r := s.Workload(t, "job").Recovery
+		return r != nil && r.Failed
+	})
+	s.AwaitProblem(t, reason.WorkloadCrashed, "job")
+	on(t, s.Alpha, "rm /srv/job/broken")
+	s.Do(t, "start", "job")
+	s.AwaitState(t, "job", workload.Running)
+	s.AwaitNoProblem(t, reason.WorkloadCrashed, "job")
+}
