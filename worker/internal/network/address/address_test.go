@@ -84,7 +84,7 @@ func TestEveryAddressKeepsTheContract(t *testing.T) {
 				who, within := "", map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Minute}[want]
 				if err := network.Within(neighbour, func() (err error) {
 					who, err = network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), within)
-					if who != "" && !want { // a macvlan queues broadcasts, so that may have been an earlier announcement
+					if who != "" && want { // that may have been an announcement: the answer must not reach the next question
 						who, err = network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), within)
 					}
 					return err
