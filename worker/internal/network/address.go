@@ -43,6 +43,7 @@ func DropAddress(ctx context.Context, address netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	endAnnouncements("", address)
 	return eachAddress(address, func(h *netlink.Handle, a netlink.Addr) error {
 		link, err := h.LinkByIndex(a.LinkIndex)
 		if err == nil {

@@ -63,9 +63,12 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 	case len(senders) == 0:
 		err = errs.New(errs.Unavailable, "it is on no Ethernet link that is up in %s", where(nsPath))
 	default:
-		err = sendAll(senders)
-		repeating.Store(announced{nsPath, addr}, senders[0])
-		go repeat(nsPath, addr, senders, err)
+		r := &repetition{senders: senders}
+		if before, ok := repeating.Swap(announced{nsPath, addr}, r); ok {
+			before.(*repetition).end()
+		}
+		err = r.send()
+		go r.repeat(nsPath, addr, err)
 	}
 	return errs.Wrap(err, "announce address %s", addr)
 }
@@ -76,16 +79,31 @@ type announced struct {
 	addr   netip.Addr
 }
 
-// repeating maps each address whose announcements are still being repeated to their first sender. Fence removes the
-// entry, so that they end even if a firewall's reload removes the fence.
+// repeating maps each address whose announcements are still being repeated to their *repetition.
 var repeating sync.Map
+
+// endAnnouncements returns when no more announcements of the address will be sent, even if a firewall's reload removes
+// its fence. One that came after the next host's would draw the clients back here.
+func endAnnouncements(nsPath string, addr netip.Addr) {
+	if r, ok := repeating.Load(announced{nsPath, addr}); ok {
+		r.(*repetition).end()
+	}
+}
+
+// repetition is the announcements of one call of Announce.
+type repetition struct {
+	senders []*sender
+
+	mu    sync.Mutex // held while sending, which never waits
+	ended bool
+}
 
 // repeat sends the later announcements, for about 100 ms. One that was dropped does not count. err is the result of the
 // first.
-func repeat(nsPath string, addr netip.Addr, senders []*sender, err error) {
-	defer closeAll(senders)
-	defer repeating.CompareAndDelete(announced{nsPath, addr}, senders[0])
-	for left, began := announcements, time.Now(); time.Since(began) < droppedFor; err = sendAll(senders) {
+func (r *repetition) repeat(nsPath string, addr netip.Addr, err error) {
+	defer repeating.CompareAndDelete(announced{nsPath, addr}, r)
+	defer closeAll(r.senders)
+	for left, began := announcements, time.Now(); time.Since(began) < droppedFor; err = r.send() {
 		pause := droppedEvery
 		if !errors.Is(err, unix.ENOBUFS) { // any other failure counts: the link may have gone
 			left, pause = left-1, announceEvery
@@ -98,17 +116,25 @@ func repeat(nsPath string, addr netip.Addr, senders []*sender, err error) {
 		if fenced, err := Fenced(context.Background(), nsPath, addr); err != nil || fenced || !addressIn(nsPath, addr) {
 			return
 		}
-		if first, _ := repeating.Load(announced{nsPath, addr}); first != senders[0] {
-			return
-		}
 	}
 }
 
-func sendAll(senders []*sender) (err error) {
-	for _, s := range senders {
+func (r *repetition) send() (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended {
+		return nil
+	}
+	for _, s := range r.senders {
 		err = errors.Join(err, s.send())
 	}
 	return err
+}
+
+func (r *repetition) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended = true
 }
 
 func addressIn(nsPath string, addr netip.Addr) (held bool) {
@@ -188,7 +214,7 @@ func (s *sender) sendFrames(frames ...[]byte) error {
 	for _, f := range frames {
 		to := &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16(f[12:14]), Ifindex: s.link, Halen: 6}
 		copy(to.Addr[:], f[:6])
-		if err := unix.Sendto(int(s.socket.Fd()), f, 0, to); err != nil {
+		if err := unix.Sendto(int(s.socket.Fd()), f, unix.MSG_DONTWAIT, to); err != nil {
 			return errs.New(errs.Failed, "send on link %d: %w", s.link, err)
 		}
 	}

@@ -27,7 +27,7 @@ func Fence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	repeating.Delete(announced{nsPath, addr})
+	endAnnouncements(nsPath, addr)
 	return within(nsPath, func() error {
 		if err := raiseBest(nsPath, addr); err != nil {
 			return errs.New(errs.KindOf(err), "fence %s in %s: %w", addr, where(nsPath), err).

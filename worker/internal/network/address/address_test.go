@@ -45,7 +45,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// onASegment gives this host the link "up", and returns the namespace of a neighbour at 10.0.0.2.
+// onASegment gives this host the link "up", and returns the namespace of a neighbour at 10.0.0.2. The neighbour has the
+// link's other end itself: a macvlan on it would queue broadcasts, and show an announcement during a later step.
 func onASegment(t *testing.T) (h address.Host, neighbour string) {
 	t.Helper()
 	h = address.Host{Dir: t.TempDir(), Prober: &network.Prober{}, Log: slog.Default(), Go: func(f func(context.Context)) { f(t.Context()) }}
@@ -54,11 +55,11 @@ func onASegment(t *testing.T) (h address.Host, neighbour string) {
 	own, _ := netlink.ParseAddr("10.0.0.1/24")
 	neighbour = filepath.Join(h.Dir, "neighbour")
 	err := errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "far"}),
-		netlink.LinkSetUp(link("lo")), netlink.LinkSetUp(link("up")), netlink.LinkSetUp(link("far")), netlink.AddrAdd(link("up"), own),
-		os.WriteFile("/proc/sys/net/ipv4/conf/far/arp_ignore", []byte("8"), 0), // it stands for the switch
-		network.Create(t.Context(), neighbour, network.Config{Address: netip.MustParsePrefix("10.0.0.2/24"), Link: "far"}))
+		netlink.LinkSetUp(link("lo")), netlink.LinkSetUp(link("up")), netlink.AddrAdd(link("up"), own),
+		network.Create(t.Context(), neighbour, network.Config{Address: netip.MustParsePrefix("10.0.0.2/24"), Link: network.Nowhere}),
+		plugIn(neighbour, link("far")))
 	t.Cleanup(func() {
-		if err := errors.Join(network.Delete(context.Background(), neighbour), netlink.LinkDel(link("up"))); err != nil {
+		if err := errors.Join(netlink.LinkDel(link("up")), network.Delete(context.Background(), neighbour)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -66,6 +67,33 @@ func onASegment(t *testing.T) (h address.Host, neighbour string) {
 		t.Fatal(err)
 	}
 	return h, neighbour
+}
+
+// plugIn puts a link in the place of a namespace's eth0, with the same address.
+func plugIn(nsPath string, link netlink.Link) error {
+	ns, err := os.Open(nsPath)
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	if err := netlink.LinkSetNsFd(link, int(ns.Fd())); err != nil {
+		return err
+	}
+	return network.Within(nsPath, func() error {
+		old, err := netlink.LinkByName("eth0")
+		if err != nil {
+			return err
+		}
+		has, err := netlink.AddrList(old, netlink.FAMILY_V4)
+		if err != nil {
+			return err
+		}
+		if link, err = netlink.LinkByName(link.Attrs().Name); err != nil {
+			return err
+		}
+		return errors.Join(netlink.LinkDel(old), netlink.LinkSetName(link, "eth0"),
+			netlink.AddrAdd(link, &netlink.Addr{IPNet: has[0].IPNet}), netlink.LinkSetUp(link))
+	})
 }
 
 func TestEveryAddressKeepsTheContract(t *testing.T) {
@@ -84,9 +112,6 @@ func TestEveryAddressKeepsTheContract(t *testing.T) {
 				who, within := "", map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Minute}[want]
 				if err := network.Within(neighbour, func() (err error) {
 					who, err = network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), within)
-					if who != "" && want { // that may have been an announcement: the answer must not reach the next question
-						who, err = network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), within)
-					}
 					return err
 				}); err != nil {
 					t.Fatal(err)
@@ -134,6 +159,26 @@ func TestAFenceInTheHostsNetworkOutlastsAFlush(t *testing.T) {
 	check("withdraw", a.Withdraw(t.Context()))
 	checker.Close()
 	flushed("as a stale copy, without a worker")
+}
+
+func TestAnAddressThatHasLeftIsNotAnnouncedAgain(t *testing.T) {
+	h, neighbour := onASegment(t)
+	at := netip.MustParsePrefix("10.0.0.50/24")
+	a := h.Of(workload.Spec{Name: "db", Kind: workload.Adopt, Address: at.String(), Link: "up"})
+	// The address on lo stands for one that leaves between a repetition's look at it and its frame.
+	err := errors.Join(os.WriteFile("/proc/sys/net/ipv4/conf/up/arp_ignore", []byte("1"), 0),
+		a.Attach(t.Context(), false), network.DropAddress(t.Context(), at.Addr()),
+		network.HoldAddress(t.Context(), "lo", netip.PrefixFrom(at.Addr(), 32)))
+	err = errors.Join(err, network.Within(neighbour, func() error {
+		who, err := network.Holder(t.Context(), "eth0", at, network.AnswersTake)
+		if who != "" {
+			t.Errorf("%s has announced it", who)
+		}
+		return err
+	}), a.Detach(t.Context()))
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestALinkThatCannotBeAskedDoesNotSayThatAnAddressIsFree(t *testing.T) {
