@@ -182,17 +182,67 @@ func TestAContainerThatWasCreatedAnewJustBeforeAPowerCutComesBack(t *testing.T) 
 		s.AwaitState(t, name, workload.Exited)
 	}
 	on(t, s.Alpha, "systemctl kill --kill-whom main -s STOP drover-worker; cd /srv/shop; docker compose up -d 2>&1; "+plain)
+	const starts = "docker inspect -f '{{.State.StartedAt}}' db plain"
+	before := on(t, s.Alpha, starts)
 	powerOff(t, s.Alpha)
 
 	ceres := s.Coordinators[0]
 	fixture.Check(t, ceres.Daemon.Kill(t.Context()))
 	powerOn(t, s.Alpha)
 	soon(t, s.Alpha, `[ $(docker ps -qf status=exited | wc -l) = 2 ] && ! docker start db && ! docker start plain`)
+	if now := on(t, s.Alpha, starts); now != before {
+		t.Errorf("the boot has started them: at\n%s\nand before it at\n%s", now, before)
+	}
 	fixture.Check(t, ceres.Restart(t.Context()))
 	for _, name := range names {
 		awaitNext(t, s, was[name], workload.HostDown)
 	}
 	on(t, s.Alpha, `[ "$(ls /srv/shop)" = compose.yaml ] && [ $(ls /etc/tmpfiles.d/drover-*.conf | grep -c '[0-9a-f]\{64\}') = 2 ]`)
+}
+
+func TestABootStartsNoNewContainerOfAProtectedOnesName(t *testing.T) {
+	s := podmanCluster(t, true)
+	run := func(name string) string {
+		return "podman run -d --replace --name " + name + " --restart always --stop-timeout 0 --network none --log-driver k8s-file small sleep 100000\n"
+	}
+	const starts, byName = "podman inspect -f '{{.State.StartedAt}}' db.1", "ls /etc/systemd/system/drover-*-name.service"
+	on(t, s.Alpha, "systemctl -q enable podman-restart\n"+run("db.1")+run("db-1"))
+	s.Do(t, "adopt", "db", "--container", "podman:db.1", "--host", "alpha")
+	s.Do(t, "protect", "db", "--every", "1h")
+	newestPoint(t, s, "db")
+
+	t.Log("a pin of an earlier release gets the unit")
+	on(t, s.Alpha, "rm $("+byName+")")
+	soon(t, s.Alpha, byName)
+
+	was := s.Workload(t, "db")
+	on(t, s.Alpha, "systemctl kill --kill-whom main -s STOP drover-worker\n"+run("db.1"))
+	before := on(t, s.Alpha, starts)
+	powerOff(t, s.Alpha)
+	ceres := s.Coordinators[0]
+	fixture.Check(t, ceres.Daemon.Kill(t.Context()))
+	powerOn(t, s.Alpha)
+	soon(t, s.Alpha, `! systemctl is-active podman-restart | grep -x activating && [ "$(podman ps --format '{{.Names}}')" = db-1 ]`)
+	if now := on(t, s.Alpha, starts); now != before {
+		t.Errorf("the boot has started it: at %s, and before it at %s", now, before)
+	}
+	fixture.Check(t, ceres.Restart(t.Context()))
+	awaitNext(t, s, was, workload.HostDown)
+
+	t.Log("a container that drover follows is pinned at once, also if no point of it can be stored")
+	powerOff(t, s.Beta)
+	id := on(t, s.Alpha, run("db.1"))
+	soon(t, s.Alpha, `[ "$(ls /etc/tmpfiles.d/drover-*.conf)" = /etc/tmpfiles.d/drover-`+id+`.conf ]`)
+	powerOn(t, s.Beta)
+
+	t.Log("the name of a stopped service is free")
+	s.AwaitState(t, "db", workload.Running)
+	s.Do(t, "stop", "db")
+	soon(t, s.Alpha, "! "+byName)
+	s.Do(t, "start", "db")
+	soon(t, s.Alpha, byName)
+	s.Do(t, "rm", "--force", "db")
+	soon(t, s.Alpha, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
 }
 
 func TestComposeStartsNoServiceThatIsElsewhere(t *testing.T) {

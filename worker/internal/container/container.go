@@ -42,7 +42,7 @@ type Container struct {
 	// NetworkOwner is the id of the container whose network namespace this one joins, or "".
 	NetworkOwner string `json:"network_owner,omitempty"`
 
-	// Set for docker:
+	// Set for docker. podman has a Name too, except in the records of earlier releases.
 	Manager     string   `json:"manager,omitempty"`
 	Name        string   `json:"name,omitempty"`
 	Home        string   `json:"home,omitempty"` // the manager's directory for it, on a disk

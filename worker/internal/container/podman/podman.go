@@ -158,7 +158,7 @@ type podmanContainer struct {
 
 func (i podmanContainer) container() container.Container {
 	c := container.Container{
-		ID: i.ID, Image: i.Image, Runtime: i.OCIRuntime, Bundle: i.StaticDir, Layer: i.GraphDriver.Data.UpperDir,
+		ID: i.ID, Name: i.Name, Image: i.Image, Runtime: i.OCIRuntime, Bundle: i.StaticDir, Layer: i.GraphDriver.Data.UpperDir,
 		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
 		Restart:  strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1),
 		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,

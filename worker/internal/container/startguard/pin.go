@@ -42,6 +42,9 @@ func WritePin(c container.Container) error {
 	if err := pinDefinitions(c); err != nil {
 		return err
 	}
+	if err := PinName(c, c.Unit.Name == "" && c.Name != ""); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(filepath.Dir(pinFile(c.ID)), 0o755); err != nil {
 		return err
 	}
@@ -60,11 +63,14 @@ func pinRulesIn(file string, c container.Container) string {
 // Unpin undoes Pin.
 func Unpin(id string) (err error) {
 	unit, link := pinUnitFiles(id)
-	for _, file := range []string{link, unit, pinToken(id), endedPinFile(id), pinFile(id)} {
-		err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
+	byName, byNameLink := nameUnitFiles(id)
+	for _, file := range []string{link, unit, byNameLink, byName, pinToken(id), endedPinFile(id), pinFile(id)} {
+		err = errors.Join(err, remove(file))
 	}
 	return err
 }
+
+func remove(file string) error { return errs.Except(os.Remove(file), fs.ErrNotExist) }
 
 // HasPin reports whether Pin has taken effect, and Unpin has not.
 func HasPin(id string) bool {
@@ -81,12 +87,8 @@ func PinnedAt(id string) int64 {
 	return st.Ctim.Nano()
 }
 
-// pinUnitText retires compose files at each boot, because tmpfiles.d cannot rename. It runs before any ordinary service.
-const pinUnitText = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
-# boot its compose files return only when the cluster has confirmed its owner. If drover is gone, remove this file.
-[Unit]
-Description=Keep compose from creating the container %[1]s anew
-DefaultDependencies=no
+// atBootText has a unit run once in each boot, before any ordinary service. The second argument is the pinToken.
+const atBootText = `DefaultDependencies=no
 After=local-fs.target systemd-tmpfiles-setup.service
 Conflicts=shutdown.target
 Before=shutdown.target
@@ -95,7 +97,14 @@ ConditionPathExists=!%[2]s
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=/bin/sh -c 'for f; do mkdir -p "$$f%[3]s"; touch "$$f%[3]s/$$0"; mv "$$f" "$$f%[4]s" 2>/dev/null; done; true' %[1]s %[5]s
+`
+
+// pinUnitText retires compose files at each boot, because tmpfiles.d cannot rename.
+const pinUnitText = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
+# boot its compose files return only when the cluster has confirmed its owner. If drover is gone, remove this file.
+[Unit]
+Description=Keep compose from creating the container %[1]s anew
+` + atBootText + `ExecStart=/bin/sh -c 'for f; do mkdir -p "$$f%[3]s"; touch "$$f%[3]s/$$0"; mv "$$f" "$$f%[4]s" 2>/dev/null; done; true' %[1]s %[5]s
 `
 
 func pinToken(id string) string { return "/run/drover-" + id + ".this-boot" }
@@ -110,23 +119,37 @@ func pinUnit(c container.Container) string {
 	var paths []string
 	for _, path := range c.Definitions {
 		if IsLocal(CurrentPath(path)) {
-			paths = append(paths, strconv.Quote(strings.NewReplacer("%", "%%", "$", "$$").Replace(path)))
+			paths = append(paths, path)
 		}
 	}
 	if len(paths) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(pinUnitText, c.Name, pinToken(c.ID), container.AwaySuffix, container.Retired, strings.Join(paths, " "))
+	return fmt.Sprintf(pinUnitText, c.Name, pinToken(c.ID), container.AwaySuffix, container.Retired, unitWords(paths...))
+}
+
+// unitWords quotes the arguments of a unit's command.
+func unitWords(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = strconv.Quote(strings.NewReplacer("%", "%%", "$", "$$").Replace(word))
+	}
+	return strings.Join(quoted, " ")
 }
 
 // pinDefinitions has each boot retire the container's compose files.
 func pinDefinitions(c container.Container) error {
-	text := []byte(pinUnit(c))
-	if len(text) == 0 {
+	text := pinUnit(c)
+	if text == "" {
 		return nil
 	}
 	unit, link := pinUnitFiles(c.ID)
-	if err := errors.Join(os.WriteFile(pinToken(c.ID), nil, 0o644), os.MkdirAll(filepath.Dir(link), 0o755), durable.ReplaceShared(unit, text, 0o644)); err != nil {
+	return writeUnit(c.ID, unit, link, text)
+}
+
+// writeUnit durably installs a container's unit for the next boot.
+func writeUnit(id, unit, link, text string) error {
+	if err := errors.Join(os.WriteFile(pinToken(id), nil, 0o644), os.MkdirAll(filepath.Dir(link), 0o755), durable.ReplaceShared(unit, []byte(text), 0o644)); err != nil {
 		return err
 	}
 	return errors.Join(errs.Except(os.Symlink(unit, link), fs.ErrExist), durable.Sync(filepath.Dir(link)), durable.Sync(filepath.Dir(unit)))

@@ -5,6 +5,7 @@
 //   - block.go makes every start fail, by putting a directory where the manager needs a file.
 //   - compose.go renames ("retires") compose files, so that compose cannot create the container again.
 //   - pin.go has the next boot do both, before anything can start the container.
+//   - pin_name.go extends that to a new container of the same name.
 //   - ended.go extends that to the ended containers of a compose project.
 //   - verify.go finds out whether somebody has undone any of this.
 package startguard

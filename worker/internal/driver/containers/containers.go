@@ -109,7 +109,7 @@ func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record
 	}
 	c.Keep(was)
 	resources.RenewVolumes(r)
-	if r.Service.Pinned && r.Service.Name != c.ID && c.Compose.Project != "" { // its compose files stay guarded
+	if r.Service.Pinned && r.Service.Name != c.ID && (r.Service.Unit == "" || c.Compose.Project != "") { // the old one's points may be recovered
 		if err := startguard.Pin(c); err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record
 	}
 	if before := r.Service; before.Pinned && (before.Unit != "" || before.Name == c.ID) {
 		defer func() { r.Service.Pinned = true }()
-	} else if before.Pinned { // the next restore point pins the new one
+	} else if before.Pinned {
 		if err := before.Unpin(ctx); err != nil {
 			return err
 		}

@@ -12,9 +12,9 @@ import (
 )
 
 // pinReplacement deals with a pinned container that was created anew so shortly before its host went down that the new one
-// was never followed. That one has no pin, so the boot may have started it. It is pinned and stopped, and r gets it as lost
-// with the host: it starts when the cluster has confirmed its owner. now is what the manager says of r's service, and the
-// result is the same for the container that r has afterwards.
+// was never followed. The boot has blocked that one by its name, or started it if an earlier release wrote the pin. It is
+// pinned and stopped, and r gets it as lost with the host: it starts when the cluster has confirmed its owner. now is what
+// the manager says of r's service, and the result is the same for the container that r has afterwards.
 func (fo *Follower) pinReplacement(ctx context.Context, r *records.Record, now supervisor.Now) (supervisor.Now, error) {
 	was, next := r.Service, *r
 	if !was.Pinned || was.Disarmed || r.Stopping != "" {

@@ -85,6 +85,9 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		if err := g.claim(ctx, r); err != nil {
 			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting twice", err))
 		}
+		if err := g.pinName(ctx, r, all); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps a new container of service "+r.Spec.Name+" from starting", startguard.Errno(err)))
+		}
 		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
 			delete(g.of, r.Spec.Name)
 			continue
