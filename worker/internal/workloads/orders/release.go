@@ -6,6 +6,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
 )
 
 // Release stops managing a workload, and leaves its tree running and its files in place. The host keeps the address,
@@ -24,6 +25,9 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 		if r.State == workload.Stopped {
 			return errs.New(errs.Conflict, "service %s is stopped, and nobody would continue it", name).WithNext("drover continue %s", name)
 		}
+		if r.Alive() && r.Stopping != "" { // the stop would leave it blocked, or its manager would undo the stop
+			return errs.New(errs.Conflict, "service %s is being stopped", name).WithNext("repeat the command when drover stop %s has returned", name)
+		}
 		if r, err = ex.Dumper.PrepareLocked(ctx, e); err != nil {
 			return err
 		}
@@ -40,7 +44,10 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 		if err := ex.Services.RearmLocked(ctx, e); err != nil {
 			return err
 		}
-		if r = e.Record(); r.Spec.Network != "" {
+		if r = e.Record(); r.Alive() && r.Service.Disarmed && drivers.For(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
+			return errs.New(errs.Conflict, "the container of service %s has just ended", name).WithNext("repeat the command")
+		}
+		if r.Spec.Network != "" {
 			if err := ex.Here.Disconnect(ctx, r.Spec); err != nil {
 				return err
 			}
