@@ -2,10 +2,12 @@ package programs
 
 import (
 	"strings"
+	"sync"
 	"testing"
 
 	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
@@ -119,4 +121,23 @@ func TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired(t *testing.T) 
 	soon(t, s.Alpha, "test -e "+bar+"/README")
 	on(t, s.Alpha, "systemctl start nginx; systemctl is-active nginx")
 	awaitFailedRepair(t, s, "")
+}
+
+func TestAContainerThatIsBeingStoppedIsNotReleasedWithItsBlock(t *testing.T) {
+	s := podmanCluster(t, false)
+	on(t, s.Alpha, "podman run -d --name db --restart always --network none --log-driver k8s-file small sleep 100000") // it ignores SIGTERM
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	var stop sync.WaitGroup
+	defer stop.Wait()
+	stop.Go(func() {
+		if a := s.Ask(t, "stop", "db", "--grace", "1m"); a.Code != 0 {
+			t.Errorf("the stop: %+v", a)
+		}
+	})
+	soon(t, s.Alpha, "test -e $(podman inspect db -f '{{.StaticDir}}')/winsz/README")
+	s.Refuses(t, errs.Conflict, []string{"is being stopped"}, "release", "db")
+	on(t, s.Alpha, "kill -9 $(podman inspect db -f '{{.State.Pid}}')")
+	stop.Wait()
+	s.Do(t, "release", "db")
+	on(t, s.Alpha, `podman start db; [ $(podman inspect db -f '{{.HostConfig.RestartPolicy.Name}}') = always ]; podman rm -f -t 0 db`)
 }
