@@ -66,9 +66,14 @@ func MayStart(w record.Workload, st workload.Status) bool {
 // missed returns the exit of a tree whose owner never learned the workload's newest epoch. That happens after RECLAIM
 // if the source's tree was lost with its host meanwhile. A report from around the record's last change is ignored,
 // because it may describe an earlier tree. So is one whose end the record knows a tree to have followed.
+//
+// An owner also forgets an epoch, if a start fails because it cannot write its record and its worker then ends. The
+// restart that it has promised is forgotten with it, so the end that it still knows counts.
 func missed(w record.Workload, st workload.Status, now time.Time) record.Change {
 	ended := st.State == workload.Exited || st.State == workload.Lost
-	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late && !st.End.Same(w.Last) {
+	living := w.Life == record.Started && !st.End.Same(w.Last)
+	awaited := w.Life == record.Exited && w.End.Restarts() && st.End != nil && !st.End.Same(w.End)
+	if ended && st.Epoch < w.Epoch && (living || awaited) && now.Sub(w.Since) > Late {
 		if st.End != nil { // the report may be later still, so the end is no proof without its host
 			end := *st.End
 			end.Armed, st.End = true, &end

@@ -62,8 +62,12 @@ func TestTheRecordFollowsAServiceFromTreeToTree(t *testing.T) {
 			workload.Status{Name: "w", Epoch: 2, State: workload.Exited, End: crash(1)}, time.Minute, ends(armed)},
 		{"a recovery has failed after the owner had given up the restart", known(record.Exited, nil, coming),
 			workload.Status{Name: "w", Epoch: 1, State: workload.Exited, End: crash(1)}, 0, ends(crash(1))},
-		{"an earlier epoch's end says nothing of this restart", known(record.Exited, nil, coming),
-			workload.Status{Name: "w", Epoch: 1, State: workload.Exited, End: crash(0)}, time.Hour, nil},
+		{"an earlier epoch's end may be a late report", known(record.Exited, nil, coming),
+			workload.Status{Name: "w", Epoch: 1, State: workload.Exited, End: crash(0)}, Late, nil},
+		{"the owner has forgotten the epoch of the restart", known(record.Exited, nil, &workload.End{Cause: workload.Crashed, At: noon, Restarting: true}),
+			workload.Status{Name: "w", Epoch: 2, State: workload.Exited, End: crash(1)}, time.Minute, ends(armed)},
+		{"an earlier epoch's end does not replace a final one", known(record.Exited, nil, crash(1)),
+			workload.Status{Name: "w", Epoch: 1, State: workload.Lost, End: crash(0)}, time.Hour, nil},
 		{"an order has started it", known(record.Starting, nil, crash(1)), runs(crash(1)), 0, lives},
 	} {
 		if d := cmp.Diff(c.want, News(c.w, c.st, noon.Add(c.after))); d != "" {
