@@ -426,3 +426,19 @@ func TestACrashIsAnErrorOnceAFailedRecoveryHasEndedItsRestarts(t *testing.T) {
 	s.AwaitState(t, "job", workload.Running)
 	s.AwaitNoProblem(t, reason.WorkloadCrashed, "job")
 }
+
+func TestAServiceStartsAgainIfItsHostHasLostTheRecordOfAFailedStart(t *testing.T) {
+	s := newCluster(t)
+	s.Do(t, "run", "job", "--host", "alpha", "--restart", "on-failure", "--", "sleep", "100000")
+	ceres := s.Coordinators[0]
+	fixture.Check(t, ceres.Daemon.Kill(t.Context()))
+	powerOff(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	soon(t, s.Alpha, `grep -q '"asks": true' /var/lib/drover/workloads/job/record.json`)
+	on(t, s.Alpha, "prlimit --fsize=0: --pid $(pgrep -of '^/usr/local/bin/drover worker')")
+	fixture.Check(t, ceres.Restart(t.Context()))
+	s.AwaitWorkload(t, "job", "its start has failed", func(w api.Workload) bool { return w.Status.End.Failed() && w.Status.End.Restarts() })
+	powerOff(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	s.AwaitState(t, "job", workload.Running)
+}
