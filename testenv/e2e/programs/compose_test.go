@@ -211,9 +211,11 @@ func TestABootStartsNoNewContainerOfAProtectedOnesName(t *testing.T) {
 	s.Do(t, "protect", "db", "--every", "1h")
 	newestPoint(t, s, "db")
 
-	t.Log("a pin of an earlier release gets the unit")
-	on(t, s.Alpha, "rm $("+byName+")")
-	soon(t, s.Alpha, byName)
+	t.Log("a pin of an earlier release gets the unit and the drop-in")
+	for _, list := range []string{byName, "ls /etc/systemd/system/podman-restart.service.d/*"} {
+		on(t, s.Alpha, "rm $("+list+")")
+		soon(t, s.Alpha, list)
+	}
 
 	was := s.Workload(t, "db")
 	on(t, s.Alpha, "systemctl kill --kill-whom main -s STOP drover-worker\n"+run("db.1"))
@@ -222,7 +224,9 @@ func TestABootStartsNoNewContainerOfAProtectedOnesName(t *testing.T) {
 	ceres := s.Coordinators[0]
 	fixture.Check(t, ceres.Daemon.Kill(t.Context()))
 	powerOn(t, s.Alpha)
-	soon(t, s.Alpha, `! systemctl is-active podman-restart | grep -x activating && [ "$(podman ps --format '{{.Names}}')" = db-1 ]`)
+	soon(t, s.Alpha, `systemctl is-active podman-restart || systemctl is-failed podman-restart`)
+	t.Log("the other container runs, and has its monitor")
+	on(t, s.Alpha, `systemctl is-active podman-restart; [ "$(podman ps --format '{{.Names}}')" = db-1 ]; kill -0 $(podman inspect -f '{{.State.ConmonPid}}' db-1)`)
 	if now := on(t, s.Alpha, starts); now != before {
 		t.Errorf("the boot has started it: at %s, and before it at %s", now, before)
 	}
@@ -242,7 +246,7 @@ func TestABootStartsNoNewContainerOfAProtectedOnesName(t *testing.T) {
 	s.Do(t, "start", "db")
 	soon(t, s.Alpha, byName)
 	s.Do(t, "rm", "--force", "db")
-	soon(t, s.Alpha, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
+	soon(t, s.Alpha, "! find /etc/systemd/system /etc/tmpfiles.d | grep -e 'drover-[0-9a-f]\\{64\\}' -e podman-restart.service.d")
 }
 
 func TestComposeStartsNoServiceThatIsElsewhere(t *testing.T) {

@@ -39,6 +39,9 @@ func Pin(c container.Container) error {
 
 // WritePin writes all files of Pin, also those that are there.
 func WritePin(c container.Container) error {
+	if err := writeBootDropIn(c); err != nil {
+		return err
+	}
 	if err := pinDefinitions(c); err != nil {
 		return err
 	}
@@ -67,7 +70,10 @@ func Unpin(id string) (err error) {
 	for _, file := range []string{link, unit, byNameLink, byName, pinToken(id), endedPinFile(id), pinFile(id)} {
 		err = errors.Join(err, remove(file))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return removeBootDropIn(id)
 }
 
 func remove(file string) error { return errs.Except(os.Remove(file), fs.ErrNotExist) }

@@ -7,6 +7,7 @@
 //   - pin.go has the next boot do both, before anything can start the container.
 //   - pin_name.go extends that to a new container of the same name.
 //   - ended.go extends that to the ended containers of a compose project.
+//   - podman_boot.go keeps such a boot from harming podman's other containers.
 //   - verify.go finds out whether somebody has undone any of this.
 package startguard
 

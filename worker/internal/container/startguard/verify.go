@@ -24,7 +24,7 @@ func LacksBlock(c container.Container) bool { return !c.IsBlocked() && !isRemove
 // LacksPin reports whether the container exists, and a file of Pin is missing or changed.
 func LacksPin(c container.Container) bool {
 	has, _ := os.ReadFile(pinFile(c.ID)) // what cannot be read is not intact
-	intact := string(has) == pinRules(c)
+	intact := string(has) == pinRules(c) && !lacksBootDropIn(c)
 	if text := pinUnit(c); text != "" {
 		unit, link := pinUnitFiles(c.ID)
 		has, _ = os.ReadFile(unit)
