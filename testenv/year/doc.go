@@ -25,6 +25,7 @@
 // with a volume. After each round it gets a new image and `docker compose up -d`.
 //
 // gamma begins without the units and their program, and gets them from `drover prepare`, except under the last release.
+// It is also the only worker on which podman-restart.service does not start containers at a boot.
 //
 // Each workload's client notes about ten numbered writes a second. Those of job and db spread them over 72 connections,
 // which drover carries ([drover/internal/linux/carry]). Those two also have 16 sleeping threads and two forks, which

@@ -153,6 +153,8 @@ func open(t *testing.T, old bool) *world {
 		fixture.Check(t, err)
 		if w.manager == "docker" {
 			hosttest.StartDocker(t, "", m.Host)
+		} else if m.Name != "gamma" {
+			hosttest.Run(t, m.Host, "systemctl", "enable", "--now", "podman-restart")
 		}
 	}
 	if inCast("box") && !w.compose {
