@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"os"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -179,15 +179,6 @@ func TestAnAnnouncementRepeatsTheQuestionsThatTheFenceHasDropped(t *testing.T) {
 			return errors.Join(Fence(ctx, "", address.Addr()), HoldAddress(ctx, "", address),
 				os.WriteFile("/proc/sys/net/"+family+"/neigh/eth0/retrans_time_ms", []byte(never), 0))
 		})
-		eventually(t, "the address is no longer tentative", func() bool {
-			return within(l.path("beta"), func() error {
-				c, err := net.ListenPacket("udp", port(address.Addr()))
-				if err == nil {
-					c.Close()
-				}
-				return err
-			}) == nil
-		})
 		l.in("beta", func() error {
 			fd, err := markedSocket(netip.AddrPortFrom(address.Addr(), 0)) // it passes the fence, as a container's packets do
 			t.Cleanup(func() { unix.Close(fd) })
@@ -199,6 +190,27 @@ func TestAnAnnouncementRepeatsTheQuestionsThatTheFenceHasDropped(t *testing.T) {
 		}
 		l.in("beta", func() error { return errors.Join(Open(ctx, "", address.Addr()), Announce(ctx, "", address.Addr())) })
 		eventually(t, "the host finds the client", func() bool { return l.neighbour("beta", client.String()) != "" })
+	})
+}
+
+func TestAHeldAddressReceivesAtOnce(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
+		l.in("alpha", func() error {
+			return withHandle(func(h *netlink.Handle) error {
+				for range 100 {
+					if err := HoldAddress(ctx, "", address); err != nil {
+						return err
+					}
+					if found, err := h.RouteGet(address.Addr().AsSlice()); err != nil || found[0].Type != unix.RTN_LOCAL {
+						t.Errorf("its route is %v, %v", found, err)
+					}
+					if err := DropAddress(ctx, address.Addr()); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		})
 	})
 }
 

@@ -1,14 +1,17 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // withHandle runs f with a netlink socket of the calling thread's network namespace.
@@ -175,7 +178,27 @@ func globalAddresses(h *netlink.Handle, link netlink.Link) ([]netip.Prefix, erro
 
 func addAddress(h *netlink.Handle, link netlink.Link, a *netlink.Addr) error {
 	err := errs.Except(h.AddrAdd(link, a), unix.EEXIST)
+	if err == nil && link.Attrs().Flags&net.FlagUp != 0 {
+		AwaitLocal(h, a.IP)
+	}
 	return errs.WrapAs(errs.Failed, err, "give %s address %s", link.Attrs().Name, a.IPNet)
+}
+
+// localWithin bounds AwaitLocal. It usually takes microseconds.
+const localWithin = 2 * time.Second
+
+// AwaitLocal waits until the kernel delivers packets to an address that was just added. For IPv6 it adds the local route
+// later, from a work queue, even without duplicate address detection. Until then it drops what comes for the address.
+func AwaitLocal(h *netlink.Handle, ip net.IP) {
+	if ip.To4() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), localWithin)
+	defer cancel()
+	wait.Until(ctx, 100*time.Microsecond, func() bool {
+		found, _ := h.RouteGet(ip) // there may be no route yet
+		return len(found) > 0 && found[0].Type == unix.RTN_LOCAL
+	})
 }
 
 func ipNet(p netip.Prefix) *net.IPNet {

@@ -113,8 +113,12 @@ func (r *Router) Hold(addr netip.Addr, mtu int) error {
 		// The host must not begin its own connections from an address that moves away.
 		const forever = 1<<32 - 1
 		a := &netlink.Addr{IPNet: only(addr), Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE, ValidLft: forever, Scope: unix.RT_SCOPE_UNIVERSE}
-		if err := cmp.Or(tune(innerOf(addr)), h.LinkSetARPOff(inner), h.LinkSetUp(inner), h.AddrReplace(inner, a)); err != nil || addr.Is6() {
+		if err := cmp.Or(tune(innerOf(addr)), h.LinkSetARPOff(inner), h.LinkSetUp(inner), h.AddrReplace(inner, a)); err != nil {
 			return err
+		}
+		if addr.Is6() {
+			network.AwaitLocal(h, a.IP)
+			return nil
 		}
 		return h.RouteReplace(&netlink.Route{
 			Dst: only(addr), Src: r.tunnel.own(addr).AsSlice(), LinkIndex: inner.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST,
