@@ -65,11 +65,31 @@ func (c *client) gap() time.Duration { return time.Duration(c.longest.Swap(0)) }
 func (s *site) goOn(all ...*client) {
 	s.t.Helper()
 	for _, c := range all {
-		enough := c.steps.Load() + 5
-		hosttest.Eventually(s.t, c.what+" goes on", func() bool { return c.steps.Load() >= enough || c.failure.Load() != nil })
+		enough, began, logState := c.steps.Load()+5, time.Now(), sync.OnceFunc(s.logConnections)
+		hosttest.Eventually(s.t, c.what+" goes on", func() bool {
+			if time.Since(began) > stalledAfter {
+				logState()
+			}
+			return c.steps.Load() >= enough || c.failure.Load() != nil
+		})
 		if err := c.failure.Load(); err != nil {
 			s.t.Fatalf("%s has failed after %d steps: %v", c.what, c.steps.Load(), *err)
 		}
+	}
+}
+
+// stalledAfter is how long goOn waits before it logs the connections. When one has timed out, its socket is gone.
+const stalledAfter = 20 * time.Second
+
+// logConnections logs what each host knows of its connections, and its counters of dropped segments.
+func (s *site) logConnections() {
+	all := []*host.Host{s.Client}
+	for _, m := range s.Workers {
+		all = append(all, m.Host)
+	}
+	for _, h := range all {
+		out, err := h.Run(s.t.Context(), "sh", "-c", "ss -tinoH state established; grep ESTABLISHED /proc/net/nf_conntrack; nstat -as; nft list ruleset")
+		s.t.Logf("a client has stalled; %s has (%v):\n%s", h.Name, err, out)
 	}
 }
 
