@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"drover/internal/durable"
-	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 )
 
@@ -29,7 +28,7 @@ func bootDropIn(id string) string { return filepath.Join(bootDropInDir, "drover-
 
 // lacksBootDropIn reports whether c needs the drop-in, and it is missing or changed.
 func lacksBootDropIn(c container.Container) bool {
-	if c.Manager != workload.Podman {
+	if c.Manager != "" { // only podman's have none
 		return false
 	}
 	has, _ := os.ReadFile(bootDropIn(c.ID)) // what cannot be read is not intact
