@@ -73,7 +73,7 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 		r = e.Record()
 		r.Service.MarkReturn()
 		if r.Service.Returns {
-			err = errors.Join(err, ca.Here.Store.Put(r))
+			e.KeepLocked(r)
 			ca.Follower.Supervise(e)
 		}
 	}

@@ -88,13 +88,14 @@ func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keepe
 }
 
 // ReplaceTreeLocked replaces the record old, which has no living tree, with r, and follows the new tree. begin creates
-// that tree with its cgroup and mounts. On failure everything is undone, and old is the record again.
+// that tree with its cgroup and mounts. On failure everything is undone, and old is the record again, even if it cannot be
+// saved yet.
 func (fo *Follower) ReplaceTreeLocked(
 	ctx context.Context, e *registry.Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error,
 ) error {
 	var u resources.Undo
 	defer u.Run(ctx, fo.Log)
-	u.Add(func(context.Context) error { return fo.Here.Store.Put(old) })
+	u.Add(func(context.Context) error { e.KeepLocked(old); return nil })
 	fo.Here.RemoveStubs(old.Spec, old.Place) // of a tree that went down with its host
 	r.Place.Volumes = old.Place.Volumes      // their files are those that the last tree left
 	if err := fo.Here.Store.Put(r); err != nil {
@@ -113,15 +114,15 @@ func (fo *Follower) ReplaceTreeLocked(
 	return nil
 }
 
-// PutBack restores the record old after an incoming tree has failed. s is its service, which is rearmed if it was
-// armed.
-func (fo *Follower) PutBack(e *registry.Entry, old records.Record, s records.Service) error {
+// PutBackLocked restores the record old after an incoming tree has failed, even if it cannot be saved yet. s is its
+// service, which is rearmed if it was armed.
+func (fo *Follower) PutBackLocked(e *registry.Entry, old records.Record, s records.Service) {
 	if s.New {
 		old.Service = s
 		old.Service.Departs()
 	}
-	defer fo.Supervise(e)
-	return fo.Here.Store.Put(old)
+	e.KeepLocked(old)
+	fo.Supervise(e)
 }
 
 // TakeAddress gives this host the address of a service that is about to start here, unless another machine has it.

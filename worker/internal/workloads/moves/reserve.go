@@ -124,7 +124,8 @@ func (mv *Mover) reserve(
 	var u resources.Undo
 	defer u.Run(ctx, mv.Log)
 	u.Add(func(context.Context) error {
-		return mv.Follower.PutBack(e, old, r.Service)
+		mv.Follower.PutBackLocked(e, old, r.Service)
+		return nil
 	})
 	u.Add(func(ctx context.Context) error { return mv.Follower.Destroy(ctx, r, resources.MoveAway) })
 	if err := mv.Here.Store.Put(r); err != nil {

@@ -6,7 +6,6 @@ package restores
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -163,7 +162,8 @@ func (rs *Restorer) RestoreAs(
 	e.Filling.Store(m.Point && !m.FilesOnly)
 	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
 		e.Filling.Store(false)
-		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
+		rs.Follower.PutBackLocked(e, old, disarmed)
+		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
 		if old.Listed() && !m.Point { // a recovery has its own advice
 			err = withDisplaced(err, notes)
 		}
