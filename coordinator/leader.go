@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"drover/coordinator/internal/site"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/internal/takeover"
+	"drover/internal/errs"
 	"drover/internal/wait"
 )
 
@@ -83,20 +85,25 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	return l
 }
 
-// asLeader calls f with the leader's parts, or returns errs.Unavailable if this coordinator does not lead.
+// asLeader calls f with the leader's parts, or returns errs.Unavailable if this coordinator does not lead, or if the
+// end of its lead cancels f.
 func asLeader[T any](c *Coordinator, f func(*lead) (T, error)) (none T, err error) {
-	if l := c.lead.Load(); l != nil {
-		return f(l)
+	l := c.lead.Load()
+	if l == nil {
+		return none, c.node.NoLeader()
 	}
-	return none, c.node.NoLeader()
+	out, err := f(l)
+	if errors.Is(err, context.Canceled) && l.fleet.Lead.Err() != nil {
+		err = errs.New(errs.Unavailable, "coordinator %s stopped leading meanwhile: %w", c.cfg.Name, err).
+			WithNext("it may be done in part: repeat the command")
+	}
+	return out, err
 }
 
 // doAsLeader is like asLeader, for a call without a result.
 func doAsLeader(c *Coordinator, f func(*lead) error) error {
-	if l := c.lead.Load(); l != nil {
-		return f(l)
-	}
-	return c.node.NoLeader()
+	_, err := asLeader(c, func(l *lead) (struct{}, error) { return struct{}{}, f(l) })
+	return err
 }
 
 // receiver returns the part that processes heartbeats, or nil if this coordinator does not lead.

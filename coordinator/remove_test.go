@@ -133,6 +133,29 @@ func TestARemovalWhoseAnswerIsLostSaysHowToEndIt(t *testing.T) {
 	})
 }
 
+func TestARemovalWhoseLeaderIsDeposedSaysHowToEndIt(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.runDB("alpha")
+		old, others := c.leader(), c.followers()
+		lead, answered := old.lead.Load().fleet.Lead, make(chan struct{})
+		c.world.fail(fault{host: "alpha", call: "Remove", after: true, then: func() {
+			for _, m := range others {
+				c.net.Cut(old.cfg.Name, m.cfg.Name)
+			}
+			<-answered
+		}})
+		_, err := c.api(old.cfg.Name).Remove(t.Context(), "redis", api.RemoveOptions{Force: true})
+		if close(answered); lead.Err() == nil || errs.KindOf(err) != errs.Unavailable || !strings.Contains(errs.NextOf(err), "repeat the command") {
+			t.Errorf("%s: %v, and next: %s", errs.KindOf(err), err, errs.NextOf(err))
+		}
+		c.waitFor("another one leads, and ends the removal", func() bool {
+			_, err := c.api(others[0].cfg.Name).Remove(t.Context(), "redis", api.RemoveOptions{Force: true})
+			return err == nil
+		})
+	})
+}
+
 func TestHealthNamesAStoppedServiceThatOnlyItsHostHasRemoved(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")
