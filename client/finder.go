@@ -87,7 +87,10 @@ func (f *Finder) Find(ctx context.Context) (api.Coordinator, error) {
 		}
 		return api.Overview{Cluster: status}, err
 	})
-	if failed != nil {
+	switch {
+	case failed != nil && errors.Is(ctx.Err(), context.Canceled):
+		return nil, errs.Wrap(ctx.Err(), "ask the cluster")
+	case failed != nil:
 		return nil, notFound(failed)
 	}
 	return f.reach(found.from), nil

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -74,6 +75,15 @@ func TestTheFirstThatKnowsALeaderIsAsked(t *testing.T) {
 			}
 			synctest.Wait()
 		})
+	}
+}
+
+func TestAnInterruptedSearchDoesNotBlameTheCoordinators(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	_, err := NewFinder([]string{"a", "b"}, func(string) api.Coordinator { return answering{after: time.Hour} }).Find(ctx)
+	if !errors.Is(err, context.Canceled) || errs.NextOf(err) != "" {
+		t.Errorf("%v, and next: %s", err, errs.NextOf(err))
 	}
 }
 
