@@ -29,6 +29,7 @@ func TestFinalStates(t *testing.T) {
 		{"a checkpoint leaves it stopped until it is continued", checkpointStopped},
 		{"a checkpoint leaves it dead and a restore brings it back", checkpointDead},
 		{"a restore leaves it stopped until it is continued", restoreStopped},
+		{"a restore lets it run that was stopped at its checkpoint", restoreOfStopped},
 		{"a restore takes its files back to the checkpoint", restoreFiles},
 		{"a migration leaves the copy stopped until it is continued", migrateStopped},
 	})
@@ -190,7 +191,24 @@ func restoreStopped(t *testing.T, s *fixture.Cluster) {
 	s.Do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image", "--final-state", "stopped")
 	s.AwaitState(t, "count", workload.Stopped)
 	standsStill(t, s, s.Alpha)
+
+	t.Log("also if its worker has died before it could record that")
+	const record = " /var/lib/drover/workloads/count/record.json"
+	fixture.Check(t, s.Alpha.Daemon.Kill(t.Context()))
+	on(t, s.Alpha, `sed -i 's/^ "state": "stopped"/ "state": "starting"/'`+record+`; grep '^ "state": "starting"'`+record)
+	fixture.Check(t, s.Alpha.Restart(t.Context()))
+	soon(t, s.Alpha, `grep '^ "state": "stopped"'`+record)
 	s.Do(t, "continue", "count")
+	s.AwaitState(t, "count", workload.Running)
+	counts(t, s.Alpha)
+}
+
+func restoreOfStopped(t *testing.T, s *fixture.Cluster) {
+	startCounting(t, s)
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image-1", "--final-state", "stopped")
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image-2", "--final-state", "dead")
+	s.AwaitState(t, "count", workload.Exited)
+	s.Do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image-2")
 	s.AwaitState(t, "count", workload.Running)
 	counts(t, s.Alpha)
 }
@@ -267,8 +285,21 @@ func stoppedProcessStaysStopped(t *testing.T, s *fixture.Cluster) {
 		t.Errorf("its processes are stopped, and it is %s", state)
 	}
 	s.Move(t, "pair", "alpha")
+	s.Do(t, "checkpoint", "pair", "--dir", "/var/tmp/image-of-stopped", "--final-state", "stopped")
+	s.Do(t, "continue", "pair")
+	is(s.Alpha, [2]string{"T", "S"})
+
+	t.Log("a restore has its own final state, also if the service was stopped before its checkpoint")
+	restore := func(flags ...string) {
+		s.Do(t, "stop", "pair", "--signal", "KILL")
+		s.Do(t, append([]string{"restore", "pair", "--host", "alpha", "--dir", "/var/tmp/image-of-stopped"}, flags...)...)
+	}
+	restore()
+	is(s.Alpha, [2]string{"T", "S"})
+	restore("--final-state", "stopped")
+	is(s.Alpha, [2]string{"T", "T"})
 	s.Do(t, "continue", "pair")
 	is(s.Alpha, [2]string{"T", "S"})
 	s.Do(t, "rm", "--force", "pair")
-	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/image")
+	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/image", "/var/tmp/image-of-stopped")
 }

@@ -121,6 +121,11 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
+	if final == migration.Running && x.wasLeftStopped() {
+		if err := k.Continue(ctx, r.Tree(), x.Manifest.KeepStopped); err != nil {
+			return err
+		}
+	}
 	if err := errors.Join(k.Forget(ctx), staged.LeaveTmpfs(ctx)); err != nil {
 		return err
 	}
@@ -133,6 +138,18 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	return arrival.Sync(ctx)
+}
+
+// wasLeftStopped reports whether drover had left the tree stopped before this checkpoint was taken. CRIU restores such
+// processes as they were, whatever the final state. A stopped tree gets no restore points.
+func (x Restoration) wasLeftStopped() bool {
+	if x.Manifest.Point {
+		return false
+	}
+	tasks, _ := image.ReadTasks(files.Through(x.From.images().File)) // they have just been restored
+	return slices.ContainsFunc(tasks, func(t image.Task) bool {
+		return t.State == image.Stopped && !slices.Contains(x.Manifest.KeepStopped, t.Pid)
+	})
 }
 
 // Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace.

@@ -60,6 +60,9 @@ func (rc *Reconciler) keepStarted(e *registry.Entry, r records.Record, s keeper.
 			return err
 		}
 	}
+	if pids := r.Pids(); len(pids) > len(r.KeepStopped) && len(resources.StoppedIn(pids)) == len(pids) {
+		r.State = workload.Stopped // by its restore's final state, or as it was dumped
+	}
 	if err := rc.Here.Store.Put(r); err != nil {
 		return err
 	}
