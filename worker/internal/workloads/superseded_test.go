@@ -30,7 +30,13 @@ func TestATreeThatLivesElsewhereByNowStandsStillUntilItsWorkloadIsGivenBack(t *t
 	}
 	alpha.do(step{Do: "superseded", Name: "w", Epoch: 2})
 	is("at its own epoch", workload.Running, false)
-	for range 2 { // the second changes nothing
+	const home = "/var/lib/drover/workloads/w"
+	alpha.sh("mount -n --bind -o ro " + home + " " + home)
+	if s := alpha.do(step{Do: "superseded", Name: "w", Epoch: 3}).Status; s.State != workload.Fenced || s.Trouble == "" {
+		t.Errorf("with a record that cannot be saved it is %s, with the trouble %q", s.State, s.Trouble)
+	}
+	alpha.sh("umount -n " + home)
+	for range 2 { // the first is for a worker that has not saved the state, and the second changes nothing
 		alpha.do(step{Do: "superseded", Name: "w", Epoch: 3})
 		is("superseded", workload.Fenced, true)
 	}

@@ -67,17 +67,14 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	if err := group.Freeze(ctx); err != nil {
 		return err
 	}
-	if err := fe.Here.Address(r.Spec).Withdraw(ctx); err != nil {
-		return err
+	if err := fe.Here.Address(r.Spec).Withdraw(ctx); err != nil { // the next heartbeat's reply repeats the order
+		return errors.Join(err, fe.Services.DisarmLocked(ctx, &r, false))
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
-	if err := fe.Here.Store.Put(r); err != nil {
-		return err
-	}
+	e.KeepLocked(r)
 	fe.Log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	// else a watchdog would end the tree, and start another
-	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false))
+	return fe.Services.DisarmFencedLocked(ctx, e)
 }
 
 // Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host.

@@ -64,12 +64,13 @@ func restraintOf(r records.Record, boot string) restraint {
 	}
 	stopped := r.HasEnded() && s.Disarmed && s.Ends
 	unconfirmed := r.HasEnded() && s.Pinned && !s.Disarmed && r.Boot != boot
+	leaves := s.Disarmed && (r.IsSource() || r.State == workload.Fenced)
 	return restraint{
 		Restraint: supervisor.Restraint{
 			Service: s.Service, Disarmed: s.Disarmed, Cold: s.Cold, Idle: r.State == records.Gone || stopped || unconfirmed,
 			Pinned: s.Pinned && !s.Disarmed && r.Listed(), // a tree that arrives gets its pin when it is rearmed
 		},
-		blocked: !s.IsUnit() && (stopped && r.Stopping != records.ByCheckpoint || unconfirmed || s.Disarmed && r.IsSource()),
+		blocked: !s.IsUnit() && (stopped && r.Stopping != records.ByCheckpoint || unconfirmed || leaves),
 	}
 }
 
@@ -84,6 +85,9 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		}
 		if err := g.claim(ctx, r); err != nil {
 			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting twice", err))
+		}
+		if err := g.disarmFenced(ctx, r); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps the fenced copy of service "+r.Spec.Name+" from restarting", err))
 		}
 		if err := g.pinName(ctx, r, all); err != nil {
 			problems = append(problems, drift.Unrepaired("what keeps a new container of service "+r.Spec.Name+" from starting", startguard.Errno(err)))

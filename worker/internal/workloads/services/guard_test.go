@@ -23,6 +23,7 @@ func TestAServiceIsKeptFromStartingAsItsRecordSays(t *testing.T) {
 		"it arrives":             {records.Reserved, "now", records.Service{Service: box, Disarmed: true, Arrives: true, Pinned: true}, want{disarmed: true}},
 		"it is being rearmed":    {workload.Running, "now", records.Service{Service: unit, Disarmed: true, Returns: true}, want{}},
 		"it was stopped":         {workload.Exited, "now", records.Service{Service: box, Disarmed: true, Ends: true}, want{disarmed: true, idle: true, blocked: true}},
+		"it is fenced":           {workload.Fenced, "now", records.Service{Service: box, Disarmed: true}, want{disarmed: true, blocked: true}},
 		"it has crashed":         {workload.Exited, "now", records.Service{Service: box, Pinned: true}, want{pinned: true}},
 		"its owner is not known": {workload.Lost, "before", records.Service{Service: box, Pinned: true}, want{pinned: true, idle: true, blocked: true}},
 	} {

@@ -18,7 +18,7 @@ import (
 func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
 	s := r.Service
-	if !s.Returns {
+	if !s.Returns || r.State == workload.Fenced { // the guard disarms that one again
 		return nil
 	}
 	if r.Listed() && r.RestartState(sc.Registry.Boot).PinExpired() { // it may be recovered elsewhere, and may have no pin yet
