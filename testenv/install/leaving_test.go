@@ -13,7 +13,7 @@ import (
 
 // TestTheManualLeadsOutOfDrover follows docs/operations.md, with a site that has moved and is protected.
 func TestTheManualLeadsOutOfDrover(t *testing.T) {
-	hosts := bareHostsWith(t, []string{"docker"}, "alpha", "beta", "gamma")
+	hosts := bareHostsWith(t, []string{"docker", "podman"}, "alpha", "beta", "gamma")
 	alpha, beta, gamma := hosts["alpha"], hosts["beta"], hosts["gamma"]
 	p := &patching{T: t, desk: alpha, Fleet: patchday.Fleet{Hosts: []*host.Host{alpha, beta, gamma}, Site: alpha, Ring: gamma}}
 	t.Cleanup(p.tell)
@@ -28,10 +28,12 @@ func TestTheManualLeadsOutOfDrover(t *testing.T) {
 		hosttest.ImageOf(t, h, "docker", "nap", "/usr/bin/sleep")
 		shell(t, h, "docker run -d --name nap-"+h.Name+" --restart always --stop-timeout 0 --network none nap sleep inf")
 	}
+	hosttest.Image(t, gamma, "doze", "/usr/bin/sleep")
+	shell(t, gamma, "systemctl -q enable podman-restart; podman run -d --name doze --restart always --stop-timeout 0 --network none doze sleep inf")
 	shell(t, alpha, "drover adopt --all --address nginx=10.0.0.50/24")
 	p.movesWithoutWarnings("beta", "alpha", "beta")
 	shell(t, alpha, `for w in nginx shop redis-server postgresql-17-main; do drover protect $w --every 1m --to alpha --auto --lease 1m; done
-drover protect nap-beta --every 1m --to gamma; drover protect nap-gamma --every 1m --to beta; drover stop ring`)
+drover protect nap-beta --every 1m --to gamma; for w in nap-gamma doze; do drover protect $w --every 1m --to beta; done; drover stop ring`)
 	p.fails(beta, "apt-get remove -y drover", "postgresql-17-main would not start at boot", "nap-beta would not", "address 10.0.0.50/24", "drover release --all")
 
 	// What runs on a host that is down stays, and holds up nothing else.
@@ -46,12 +48,13 @@ drover protect nap-beta --every 1m --to gamma; drover protect nap-gamma --every 
 		said, _ := try(t, alpha, "drover hosts")
 		return strings.Contains(said, "silent")
 	})
-	p.fails(alpha, release, "2 services cannot be released", "no answer from gamma", "nginx.service stays blocked on alpha", "/var/lib/postgresql/17/main.drover-set-aside")
+	p.fails(alpha, release, "3 services cannot be released", "no answer from gamma", "nginx.service stays blocked on alpha", "/var/lib/postgresql/17/main.drover-set-aside")
 
 	// Without its cluster, a host needs its user's word.
 	p.must(gamma.Boot(t.Context()))
-	p.fails(gamma, "apt-get remove -y drover", "nap-gamma would not start", "ring would not start")
-	shell(t, gamma, "DROVER_SERVICES=boot apt-get remove -y drover")
+	p.fails(gamma, "apt-get remove -y drover", "nap-gamma would not start", "doze would not start", "ring would not start")
+	const bootDropIns = "/etc/systemd/system/podman-restart.service.d"
+	shell(t, gamma, "ls "+bootDropIns+"/drover-*; DROVER_SERVICES=boot apt-get remove -y drover; test ! -e "+bootDropIns)
 
 	// No boot may add an address that belongs to a workload again.
 	shell(t, alpha, "drover adopt nginx --unit nginx --host beta --address 10.0.0.50/24")
@@ -72,7 +75,7 @@ drover protect nap-beta --every 1m --to gamma; drover protect nap-gamma --every 
 	}
 	for h, script := range map[*host.Host]string{
 		alpha: "bash -c 'exec 3<>/dev/tcp/10.0.0.50/80; echo GET /first >&3; grep \"^[2-9] [2-9]\" <&3'",
-		beta:  "docker top nap-beta", gamma: "docker top nap-gamma && systemctl is-active ring",
+		beta:  "docker top nap-beta", gamma: "docker top nap-gamma && podman top doze && systemctl is-active ring",
 	} {
 		hosttest.Eventually(t, script, func() bool { _, err := try(t, h, script); return err == nil })
 	}
