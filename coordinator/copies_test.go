@@ -132,6 +132,21 @@ func TestACopyIsRemovedFromItsHostAndTheWorkloadLivesOn(t *testing.T) {
 	})
 }
 
+func TestAWorkloadIsNotRemovedInPlaceOfACopyOnItsOwner(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.leaveCopy()
+		wantKind(t, "while it runs", c.remove(api.RemoveOptions{Host: "beta", Force: true}), errs.Conflict)
+		c.has("beta", 2, "beta")
+		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
+		for _, force := range []bool{false, true} {
+			wantKind(t, "when it has ended", c.remove(api.RemoveOptions{Host: "beta", Force: force}), errs.Conflict)
+		}
+		if c.has("beta", 2, ""); len(beta.trees) != 1 {
+			t.Error("its owner has lost it")
+		}
+	})
+}
+
 func TestACopyThatItsHostHasNoMoreIsInNobodysWay(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, beta := c.leaveCopy()

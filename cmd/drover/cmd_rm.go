@@ -55,7 +55,7 @@ drover rm operator/alice`,
 	exits: exits{
 		errs.NotFound: "there is no such object, or --host has no copy",
 		errs.Conflict: "the service is moving, or it runs, has a fenced copy, or may exist only as restore points (use --force); " +
-			"the host has services or an undecided move; the network is in use; it is the last admin or coordinator, or too few others answer",
+			"--host is its owner; the host has services or an undecided move; the network is in use; it is the last admin or coordinator, or too few others answer",
 		errs.Refused: "--off was given, but the host answers",
 	},
 }

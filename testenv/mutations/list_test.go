@@ -100,6 +100,7 @@ var breakages = []breakage{
 	{"a hold is kept that nobody has heard of", []edit{{holds, "\tif cl.unwanted() {\n", "\tif false {\n"}}, "./worker/internal/keeper"},
 	{"a workload is given away while it is not known whether it was started", []edit{{ownership, "if w.Life == Starting && (s.returns() || w.Owner != r.Owner) {", "if false {"}}, ""},
 	{"a refused restore takes the ownership", []edit{{lives, "return record.WorkloadReturn{Name: w.Name, Epoch: w.Epoch}", "return Ended(w, st)"}}, "./coordinator/life"},
+	{"a workload is removed in place of a copy", []edit{{removal, "case w.Owner == o.Host:", "case false:"}}, "./coordinator -run InPlaceOfACopy"},
 	{"the last files of a workload go with it", []edit{{removal, "return left.State != workload.Fenced || owners.Epoch < left.Epoch", "return false"}}, "./coordinator"},
 	{"a tree that was lost with its host lives on in the record", []edit{{lives, "if ended && st.Epoch < w.Epoch", "if false && ended"}}, ""},
 	{"a tree runs on whose workload was given to another host", []edit{{lives,

@@ -20,18 +20,18 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Remove deletes a workload from the hosts and then from the record. Given a host other than the owner, it deletes only
-// the remains there.
+// Remove deletes a workload from the hosts and then from the record. Given a host, it deletes only the remains there,
+// and never the workload.
 func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
 	var stays api.Removal
 	if err := l.node.Fresh(ctx); err != nil { // a deposed leader could mistake the live tree for a leftover copy
 		return stays, err
 	}
-	w, err := l.node.Workload(name)
-	switch {
-	case o.Host != "" && (err != nil || o.Host != w.Owner):
+	if o.Host != "" {
 		return l.removeNamed(ctx, name, o)
-	case err != nil:
+	}
+	w, err := l.node.Workload(name)
+	if err != nil {
 		return stays, err
 	}
 	if _, err := l.node.Host(w.Owner); err != nil && w.Migration == "" {
@@ -63,10 +63,8 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	if err := l.keepsLastPoints(w, err == nil); err != nil && !o.Force {
 		return stays, err
 	}
-	if o.Host == "" {
-		if stays, err = l.removeCopies(ctx, w, owners, o.Force); err != nil {
-			return stays, err
-		}
+	if stays, err = l.removeCopies(ctx, w, owners, o.Force); err != nil {
+		return stays, err
 	}
 	if w.Lease != nil && o.Force && owners.State == workload.Running {
 		// The record must know of the end before the owner is rearmed, or a lost reply would lead to a failover.
@@ -262,6 +260,9 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 	case w.Migration != "":
 		return stays, errs.New(errs.Conflict, "cannot remove a copy of %s while migration %s moves it", name, w.Migration).
 			WithNext("wait for it, or drover abort %s", w.Migration)
+	case w.Owner == o.Host: // it may have come there since the caller saw the copy
+		return stays, errs.New(errs.Conflict, "%s belongs to %s: what is there is the service itself, and --host removes only a copy", name, o.Host).
+			WithNext("drover show %s lists its copies; without --host, the service and its restore points are removed", name)
 	}
 	if _, err := l.fleet.Awake(o.Host); err != nil {
 		return stays, err
