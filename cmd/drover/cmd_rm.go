@@ -131,6 +131,9 @@ func (r *removal) check(cmd *cobra.Command) error {
 			return badUse(cmd, "--%s is for %s/NAME, and this would remove %s/%s", f.flag, f.kind, r.kind, r.name)
 		}
 	}
+	if cmd.Flags().Changed("host") && r.service.Host == "" { // perhaps an unset shell variable
+		return badUse(cmd, "--host is empty, and without it the whole service would be removed")
+	}
 	if r.kind == "coordinator" && !r.confirmed && (!r.asks || r.json) {
 		return badUse(cmd, "--yes is missing, and there is nobody to ask")
 	}
