@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -145,6 +146,9 @@ func isUnknownField(err error) bool {
 }
 
 func send(ctx context.Context, c *http.Client, method, path string, in any) (*http.Response, error) {
+	if p, _, _ := strings.Cut(path, "?"); p != filepath.Clean(p) { // the server would redirect it to another call
+		return nil, errs.New(errs.Invalid, `a name is empty, "." or ".."`).WithNext("check the arguments; a shell variable may be unset")
+	}
 	var body io.Reader
 	if in != nil {
 		b, err := json.Marshal(in)

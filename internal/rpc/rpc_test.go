@@ -31,6 +31,20 @@ func TestErrorKeepsKindAndNextStepAcrossTheWire(t *testing.T) {
 	}
 }
 
+func TestANameThatWouldChangeThePathIsNotSent(t *testing.T) {
+	mux := http.NewServeMux()
+	Handle(mux, "POST /", func(*http.Request, None) (None, error) { return None{}, nil })
+	c := serve(t, mux)
+	for _, path := range []string{"/x/", "/x//stop", "/x/./stop", "/x/../stop", "/x/?after=1"} {
+		if err := Call(t.Context(), c, "POST", path, nil, nil); errs.KindOf(err) != errs.Invalid {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+	if err := Call(t.Context(), c, "POST", "/x/a..b?dir=//../", nil, nil); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestStreamEndsWithItsError(t *testing.T) {
 	mux := http.NewServeMux()
 	HandleStream(mux, "GET /s", func(_ *http.Request, _ None, send func(int) error) error {
