@@ -153,7 +153,12 @@ func (fo *Follower) Supervise(e *registry.Entry) {
 	fo.Registry.Go(func() {
 		fo.AwaitFilled(e.Name) // rearming may replace the keeper, which watches the filler
 		for said := ""; ; {
-			err := e.WithLock(ctx, func() error { return fo.Services.RearmLocked(ctx, e) })
+			err := e.WithLock(ctx, func() error {
+				if e.Record().Stopping == records.Relinquished { // its disarming has failed, and the coordinators repeat the order
+					return nil
+				}
+				return fo.Services.RearmLocked(ctx, e)
+			})
 			if err == nil || ctx.Err() != nil {
 				return
 			}

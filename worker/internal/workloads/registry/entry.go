@@ -18,6 +18,8 @@ type Entry struct {
 	Name string
 	// Filling says that the tree was restored lazily, and still lacks some of its memory.
 	Filling atomic.Bool
+	// MayBeArmed says that the record has the service as disarmed, and its manager has yet to confirm that to this worker.
+	MayBeArmed atomic.Bool
 
 	reg     *Registry
 	lock    chan struct{} // has an element while somebody changes the workload or its record

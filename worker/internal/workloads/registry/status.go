@@ -57,7 +57,7 @@ func (e *Entry) Status() workload.Status {
 	}
 	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, troubleSince
 	if !r.Alive() {
-		if s.Migration, s.Restartable, s.AsksToStart = "", e.reg.mayStart(r), r.Asks; r.End != nil {
+		if s.Migration, s.Restartable, s.AsksToStart = "", e.mayStart(r), r.Asks; r.End != nil {
 			end := *r.End
 			end.Armed, s.End = s.Restartable, &end
 		}

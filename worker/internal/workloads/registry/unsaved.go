@@ -34,14 +34,24 @@ func (e *Entry) saveLocked() error {
 }
 
 // mayStart reports whether this worker, or the next one, may start r's ended workload without a new epoch.
-func (reg *Registry) mayStart(r records.Record) bool {
-	onDisk, unsaved := reg.here.Store.Unsaved(r.Spec.Name)
-	return r.Armed(reg.Boot) || unsaved && onDisk.MayStart(reg.Boot)
+func (e *Entry) mayStart(r records.Record) bool {
+	onDisk, unsaved := e.reg.here.Store.Unsaved(e.Name)
+	return r.Armed(e.reg.Boot) || e.isUnconfirmed(r) || unsaved && onDisk.MayStart(e.reg.Boot)
 }
 
-// CheckStaysDownLocked fails while the next worker would start a workload that this one has stopped. The caller holds
-// e's lock.
+// isUnconfirmed reports whether only a disarming that MayBeArmed doubts keeps r's service from starting.
+func (e *Entry) isUnconfirmed(r records.Record) bool {
+	r.Service.MarkReturn()
+	return e.MayBeArmed.Load() && r.Armed(e.reg.Boot)
+}
+
+// CheckStaysDownLocked fails while its manager or the next worker might start a workload that this one has stopped. The
+// caller holds e's lock.
 func (e *Entry) CheckStaysDownLocked() error {
+	if r := e.Record(); e.isUnconfirmed(r) {
+		return errs.New(errs.Failed, "service %s has ended, but may start again until %s answers on its host", e.Name, r.Service.Manager).
+			WithNext("repeat the command when it does; drover show %s has its error", e.Name)
+	}
 	err := e.saveLocked()
 	if onDisk, _ := e.reg.here.Store.Unsaved(e.Name); err == nil || !onDisk.MayStart(e.reg.Boot) {
 		return nil

@@ -87,33 +87,6 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 	return rc.Services.ClaimUnitLocked(ctx, e)
 }
 
-// checkServiceLocked makes a record and its service agree again, because a worker may have died between changing the
-// one and the other. It returns the record. The caller holds e's lock.
-func (rc *Reconciler) checkServiceLocked(ctx context.Context, e *registry.Entry) records.Record {
-	r := e.Record()
-	s := r.Service
-	if s.Name == "" || !r.Listed() {
-		return r
-	}
-	switch do := r.Apply(rc.Registry.Boot, restart.ServiceInspected{HasPin: s.HasPin(), HasDropIn: s.HasDropIn()}); do {
-	case restart.Save:
-		e.KeepLocked(r)
-	case restart.Disarm, restart.DisarmAndStop:
-		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
-		defer cancel()
-		err := s.Disarm(ctx)
-		if err == nil && do == restart.DisarmAndStop {
-			err = s.Stop(ctx)
-		}
-		if err != nil { // it counts as armed
-			rc.Log.Error("a service could not be disarmed", "workload", e.Name, "error", err)
-			r.Service.MarkReturn()
-			e.KeepLocked(r)
-		}
-	}
-	return r
-}
-
 // finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
 func (rc *Reconciler) finishInterrupted(ctx context.Context, e *registry.Entry, r records.Record) error {
 	if (r.State == workload.Running || r.State == workload.Stopped) && rc.Here.Keeper(e.Name).Dumped() {
