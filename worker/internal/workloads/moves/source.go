@@ -240,8 +240,9 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 	src.releaseChecks()
 	return src.settle(ctx, func(r *records.Record) error {
 		src.mover.Attached.Leaving(ctx, *r, src.id)
-		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
-		if !r.Service.Disarmed || r.Service.Cold {
+		// An earlier release has begun its migration, the last attempt has failed, or a cold move has left the unit's stop
+		// commands in place.
+		if !r.Service.Disarmed || r.Service.Returns || r.Service.Cold {
 			r.Service.Cold = false
 			if err := src.mover.Services.DisarmLocked(ctx, r, false); err != nil {
 				return err
