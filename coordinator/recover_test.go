@@ -336,6 +336,24 @@ func TestATreeWhoseHostWasTakenForDeadIsFencedThoughNothingElseRuns(t *testing.T
 }
 
 // TestAFencedTreeDoesNotGoOnBesideARecoveredOne: one operator continues it while another recovers the workload.
+func TestAHostThatReturnsAfterAFailedRecoveryOffersItsFilesFirst(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.protected()
+		c.cut("alpha", true)
+		c.reboots(alpha)
+		c.world.fail(fault{host: "beta", call: "Restore", err: errs.New(errs.Refused, "no memory")})
+		_, err := c.recover(off)
+		wantKind(t, "refused by beta", err, errs.Refused)
+		if why := c.why(reason.WorkloadLost); strings.Contains(why.Command, "drover start") {
+			t.Errorf("while its host is silent it says %+v", why)
+		}
+		c.cut("alpha", false)
+		c.waitFor("the advice is to start it", func() bool {
+			return strings.HasPrefix(c.why(reason.WorkloadLost).Command, "drover start redis starts it from its files on alpha; drover recover redis")
+		})
+	})
+}
+
 func TestAFencedTreeDoesNotGoOnBesideARecoveredOne(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()

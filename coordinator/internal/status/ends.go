@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"drover/coordinator/internal/fleet"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/model/reason"
@@ -63,6 +64,19 @@ func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
 	}
 	latest, err := v.node.Workload(w.Name) // a removal may have ended since w was read
 	return err == nil && latest.Epoch == w.Epoch
+}
+
+// withOwnersEnd gives a lost workload an end, for the advice, if its owner is back with its newest files. The record
+// has none if a recovery has failed meanwhile, because the owner never learns that recovery's epochs. Held output is
+// left out: it promises more than those files have.
+func (v *Status) withOwnersEnd(w record.Workload, now time.Time) record.Workload {
+	left, _ := v.fleet.Status(w.Owner, w.Name)
+	isBack := !v.fleet.Silent(w.Owner, now) && v.fleet.Report(w.Owner).At.After(w.Since)
+	current := w.First <= left.Epoch && left.Epoch <= w.Epoch && !w.FilesUnsure
+	if w.End == nil && isBack && current && fleet.Ended(left.State) && (w.Protection == nil || !w.Protection.HoldOutput) {
+		w.End = &workload.End{Cause: workload.HostDown}
+	}
+	return w
 }
 
 // whyFilesLost explains a workload that had ended, and whose newest files a rebuild has found on no host. It may have run

@@ -78,7 +78,8 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 	case w.Life == record.Lost:
 		left, has := v.fleet.Status(w.Owner, w.Name)
 		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now)
-		lost := v.orRecover(w, whyLost(w, unknown && v.fleet.NewestPoint(w) == nil))
+		known := v.withOwnersEnd(w, now)
+		lost := v.orRecover(known, whyLost(known, unknown && v.fleet.NewestPoint(w) == nil))
 		lost.Text = whyLost(w, unknown).Text // this text applies even with restore points, where the advice is to recover
 		if w.End == nil && v.fleet.Silent(w.Owner, now) && v.fleet.NewestPoint(w) == nil {
 			lost = withoutHost(w, lost)
