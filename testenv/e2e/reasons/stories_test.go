@@ -169,7 +169,7 @@ func deaths(s *scene) {
 	s.sleeper("db", "alpha")
 	s.sleeper("web", "alpha")
 	s.do("protect db --every 1s --copies 2 --detach")
-	s.explains("too few hosts for points", "db", reason.NoHostForPoints, "1 of 2 hosts", "another host join")
+	s.explains("too few hosts for points", "db", reason.NoHostForPoints, "1 of 2 hosts", "let another join")
 	s.do("protect db --copies 1")
 	s.AwaitWorkload(s.t, "db", "db has a restore point", func(w api.Workload) bool { return w.Newest != nil })
 	s.fails(errs.Failed, "drill db --command false --within 1s", "failed")
