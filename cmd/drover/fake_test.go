@@ -337,7 +337,7 @@ func (f *fake) Drain(_ context.Context, req api.DrainRequest) (api.DrainReport, 
 	if req.Host == "delta" {
 		return api.DrainReport{Host: req.Host, Plan: "drain-delta", Reasons: f.hosts["delta"].Reasons}, nil
 	}
-	return api.DrainReport{Host: req.Host, Items: []api.PlanResult{
+	return api.DrainReport{Host: req.Host, Plan: "drain-" + req.Host, Items: []api.PlanResult{
 		{PlanItem: api.PlanItem{Workload: "web", To: "beta"}, From: req.Host, State: "waiting"},
 		{PlanItem: api.PlanItem{Workload: "broken"}, From: req.Host, State: "skipped", Reason: "port 6379 is taken everywhere"},
 	}}, nil
