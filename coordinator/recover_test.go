@@ -335,7 +335,6 @@ func TestATreeWhoseHostWasTakenForDeadIsFencedThoughNothingElseRuns(t *testing.T
 	})
 }
 
-// TestAFencedTreeDoesNotGoOnBesideARecoveredOne: one operator continues it while another recovers the workload.
 func TestAHostThatReturnsAfterAFailedRecoveryOffersItsFilesFirst(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
@@ -354,6 +353,7 @@ func TestAHostThatReturnsAfterAFailedRecoveryOffersItsFilesFirst(t *testing.T) {
 	})
 }
 
+// TestAFencedTreeDoesNotGoOnBesideARecoveredOne: one operator continues it while another recovers the workload.
 func TestAFencedTreeDoesNotGoOnBesideARecoveredOne(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
