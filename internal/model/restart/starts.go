@@ -119,7 +119,7 @@ func (e StartFailed) next(s State) (State, Action) {
 type Rearmed struct {
 	Policy       ManagerPolicy
 	Exit         Exit // of the last main process, as the manager knows it
-	StartRefused bool // somebody, or a boot, tried to start the service while it was disarmed
+	StartRefused bool // somebody, a boot or its policy tried to start the service while it was disarmed
 }
 
 func (e Rearmed) next(s State) (State, Action) {

@@ -96,3 +96,27 @@ func TestAStoppedContainerStaysDownIfItsManagerDoesNotAnswerANewWorker(t *testin
 	s.Do(t, "start", "db")
 	soon(t, s.Alpha, "test $(podman inspect db -f '{{.State.Running}}{{.HostConfig.RestartPolicy.Name}}') = truealways")
 }
+
+// The service dies after a move has begun, and before that disarms it. Its exit does not show that systemd restarts it.
+func TestARestartThatAMoveHasCancelledFollowsTheRollback(t *testing.T) {
+	s := serviceCluster(t, `printf '[Service]\nExecStart=sleep 1d\nRestart=always\nRestartSec=1h\n' > /etc/systemd/system/nap.service`)
+	on(t, s.Alpha, "systemctl daemon-reload; systemctl start nap")
+	s.Do(t, "adopt", "nap", "--unit", "nap", "--host", "alpha")
+	w := s.Workload(t, "nap")
+
+	beta, _, _ := strings.Cut(s.Beta.Options.Address, "/")
+	on(t, s.Alpha, "nft 'add table ip slow; add chain ip slow out { type filter hook output priority 0; }; add rule ip slow out ip daddr "+beta+" drop'")
+	s.Do(t, "migrate", "nap", "--to", "beta", "--detach")
+	s.AwaitState(t, "nap", workload.Migrating)
+	on(t, s.Alpha, "systemctl kill -s TERM nap")
+	soon(t, s.Alpha, "test $(systemctl show -P SubState nap) = auto-restart")
+	on(t, s.Alpha, "nft delete table ip slow")
+
+	w = s.AwaitWorkload(t, "nap", "it runs again", func(now api.Workload) bool {
+		return now.Status.State == workload.Running && now.Status.Pid != w.Status.Pid
+	})
+	if w.Owner != "alpha" {
+		t.Errorf("it is on %s", w.Owner)
+	}
+	on(t, s.Alpha, "! ls /run/drover-nap*")
+}

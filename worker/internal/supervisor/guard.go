@@ -99,8 +99,8 @@ func (g *Guard) Repair(ctx context.Context, r Restraint) (changed, runs bool, er
 			return errs.New(errs.Conflict, "another drop-in resets its conditions, so it can be started").
 				WithNext("`systemctl cat %s` shows that after drover's: give it a name that sorts before zz-, and run `systemctl daemon-reload`", name)
 		}
-		if r.Disarmed && u.waits { // a restart that is scheduled skips the conditions
-			return systemd{}.Stop(ctx, name)
+		if r.Disarmed && u.waits {
+			return cancelRestart(ctx, name)
 		}
 		return nil
 	})

@@ -72,6 +72,7 @@ func unitNow(ctx context.Context, name string) (now Now, err error) {
 
 func readNow(ctx context.Context, name string) (now Now, err error) {
 	err = withUnit(ctx, name, func(c *dbus.Conn, u unit) error {
+		u.forgetCancelledRun(name)
 		job := ""
 		if u.hasJob {
 			jobs, err := c.ListJobsContext(ctx)

@@ -49,6 +49,7 @@ const (
 	tokenRules     = `# A soft reboot keeps /run. These files let a service of drover's start until the next boot, soft or not.
 r! /run/drover-*.this-boot
 r! /run/drover-*.may-start
+r! /run/drover-*.restart-cancelled
 `
 )
 

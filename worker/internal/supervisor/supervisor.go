@@ -83,7 +83,7 @@ type Offer struct {
 // State describes a service that has been rearmed.
 type State struct {
 	Restart string // systemd's Restart= policy: "no", "always", "on-failure", …
-	Wanted  bool   // a start was requested while it was disarmed, perhaps by a boot
+	Wanted  bool   // a start was refused or cancelled while it was disarmed, perhaps that of a boot
 	Exit    Exit   // of its last main process
 }
 

@@ -119,8 +119,8 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if u, err = inspectUnit(ctx, c, unit); err != nil {
 		return err
 	}
-	if u.waits { // a restart that is scheduled survives Restart=no, and skips the condition
-		return s.Stop(ctx, unit)
+	if u.waits {
+		return cancelRestart(ctx, unit)
 	}
 	if u.main == 0 || u.watchdog == 0 || s.cold || u.state == "deactivating" && u.hasJob { // a stop ends the watchdog
 		return nil
@@ -156,7 +156,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		return State{}, err
 	}
 	_ = os.Remove(pidFile(unit)) // so that a takeover drop-in that is still loaded refuses every start
-	wanted := u.refused
+	wanted := u.refused || exists(cancelledNote(unit))
 	if dropReloading(unit, u) || slices.Contains(u.dropIns, path) {
 		if err := reload(ctx, c); err != nil {
 			return State{}, err
@@ -165,7 +165,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 			return State{}, err
 		}
 	}
-	return State{Restart: u.restart, Wanted: wanted, Exit: u.exit}, os.RemoveAll(startToken(unit))
+	return State{Restart: u.restart, Wanted: wanted, Exit: u.exit}, errors.Join(os.RemoveAll(startToken(unit)), os.RemoveAll(cancelledNote(unit)))
 }
 
 // removeDropIn removes a drop-in durably: one that came back after a power cut would keep its unit from starting.
