@@ -24,13 +24,13 @@ func portField(port uint16) []byte { return []byte{byte(port >> 8), byte(port), 
 // words returns how many 32-bit registers an address of the same family as like fills.
 func words(like netip.Addr) uint32 { return uint32(like.BitLen() / 32) }
 
-// iifKind is NFT_META_IIFKIND.
-const iifKind = 26
+// NFT_META_IIFKIND and NFT_META_OIFKIND.
+const iifKind, oifKind = 26, 27
 
 // Conditions on links. A name without its final zero matches as a prefix.
 var (
-	fromOurs, toOurs = nft.MetaIs(expr.MetaKeyIIFNAME, []byte(linkPrefix)), nft.MetaIs(expr.MetaKeyOIFNAME, []byte(linkPrefix))
-	fromBridge       = nft.MetaIs(iifKind, []byte("bridge\x00"))
+	fromOurs, toOurs     = nft.MetaIs(expr.MetaKeyIIFNAME, []byte(linkPrefix)), nft.MetaIs(expr.MetaKeyOIFNAME, []byte(linkPrefix))
+	fromBridge, toBridge = nft.MetaIs(iifKind, []byte("bridge\x00")), nft.MetaIs(oifKind, []byte("bridge\x00"))
 )
 
 func isRedirect(like netip.Addr) nft.Part {

@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nft"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
@@ -230,6 +232,41 @@ func neighbourAt(t *testing.T, link, address, gateway string) string {
 		network.Create(t.Context(), path, network.Config{Address: netip.MustParsePrefix(address), Gateway: netip.MustParseAddr(gateway), Link: link})))
 	t.Cleanup(func() { must(t, network.Delete(context.Background(), path)) })
 	return path
+}
+
+func TestAContainerInAnOverlappingRangeSeesItsClients(t *testing.T) {
+	r := newRouter(t, nil)
+	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br", TxQLen: -1}}
+	addLink(t, bridge, "172.16.130.1/24")
+	addLink(t, veth("box"))
+	must(t, netlink.LinkSetMaster(named("box"), bridge))
+	addLink(t, veth("lan"), "192.168.9.1/24")
+	container, client := neighbourAt(t, "box-far", "172.16.130.2/24", "172.16.130.1"), neighbourAt(t, "lan-far", "192.168.9.2/24", "192.168.9.1")
+	r.repair(t.Context(), true)
+
+	manager := &nftables.Conn{} // publishes the container's port
+	table := manager.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: "manager"})
+	addChain(manager, table, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterDNAT-1)(nft.IsTCP, nft.PortIs(nft.Destination, 7000),
+		nft.Load(1, []byte{172, 16, 130, 2}), nft.Part{&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1}})
+	must(t, manager.Flush())
+	defer func() { manager.DelTable(table); must(t, manager.Flush()) }()
+
+	var listener net.Listener
+	must(t, network.Within(container, func() (err error) { listener, err = net.Listen("tcp4", ":7000"); return err }))
+	defer listener.Close()
+	must(t, network.Within(client, func() error {
+		c, err := net.DialTimeout("tcp", "192.168.9.1:7000", time.Minute)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	}))
+	c, err := listener.Accept()
+	must(t, err)
+	defer c.Close()
+	if peer := c.RemoteAddr().String(); !strings.HasPrefix(peer, "192.168.9.2:") {
+		t.Errorf("it sees its client as %s", peer)
+	}
 }
 
 func TestOnlyTheHostsContainersReachAPrivateRangeByAnotherLink(t *testing.T) {

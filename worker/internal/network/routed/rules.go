@@ -265,8 +265,10 @@ func (s ruleset) leave() {
 	like := s.like
 	add := addChain(s.c, s.table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, beforeSNAT)
 	add(nft.AddressIs(nft.Source, probeAddress(like)), masquerade)
-	for _, p := range s.all { // the answers must come back through this host
-		add(nft.AddressWithin(nft.Destination, p), nft.CtHas(expr.CtKeySTATUS, wasDNAT), s.fromThisHost())
+	for _, p := range s.all {
+		// A bridge of containers may overlap the range by mistake. A translated connection would outlast that, and could not move.
+		add(nft.AddressWithin(nft.Destination, p), toBridge, nft.Accept)
+		add(nft.AddressWithin(nft.Destination, p), nft.CtHas(expr.CtKeySTATUS, wasDNAT), s.fromThisHost()) // the answers must come back through this host
 	}
 	for _, p := range s.private {
 		add(nft.AddressWithin(nft.Source, p), nft.Not(toOurs), nft.Not(nft.AddressIsLocal(nft.Source)), masquerade)
