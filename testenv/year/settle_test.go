@@ -423,13 +423,14 @@ func (s *settling) nothingLost() *obstacle {
 
 // pointsRestore has a copy of each protected workload restored from its newest point, which must take a connection.
 func (s *settling) pointsRestore() *obstacle {
-	for _, d := range definitions {
-		w := s.workloads[d.name]
-		if w.Protection == nil || s.typed["drilled "+d.name] != (time.Time{}) {
-			continue
-		}
-		if w.Newest == nil {
+	for _, d := range definitions { // before any drill, because that of a set's member takes the others along
+		if w := s.workloads[d.name]; w.Protection != nil && w.Newest == nil {
 			return hindered(3, "health is ok, and %s has no restore point", d.name)
+		}
+	}
+	for _, d := range definitions {
+		if s.workloads[d.name].Protection == nil || s.typed["drilled "+d.name] != (time.Time{}) {
+			continue
 		}
 		if a := s.do("drill", d.name, "--tcp", cmp.Or(s.addressOf(d), "127.0.0.1")+":"+d.port, "--within", "10s"); a.unavailable() {
 			return hindered(3, "health is ok, and %s cannot be drilled", d.name)
