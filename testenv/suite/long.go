@@ -53,7 +53,7 @@ func (l longRun) overdue(all []slice) []slice {
 
 // hasPassed reports whether a slice has passed on a commit that counts, and has not failed since.
 func (l longRun) hasPassed(r row) bool {
-	return r.tried == r.passed && (r.passed == l.commit || slices.Contains(l.earlier, r.passed))
+	return r.seed == 0 && r.tried == r.passed && (r.passed == l.commit || slices.Contains(l.earlier, r.passed))
 }
 
 // expected is what a slice has taken, or the limit if it has never passed.
@@ -158,7 +158,7 @@ func (l longRun) runAll(ctx context.Context, due []slice) error {
 
 // runOne runs a slice and records its result. An interrupted slice has none.
 func (l longRun) runOne(ctx context.Context, one slice) (passed bool, err error) {
-	seed := cmp.Or(l.seed, uint64(time.Now().UnixMicro())+uint64(one.place*1e6)) // those of a pair differ
+	seed := cmp.Or(l.seed, l.record[one.name].seed, uint64(time.Now().UnixMicro())+uint64(one.place*1e6)) // those of a pair differ
 	timeout := 3 * sliceLimit
 	if l.args != "" {
 		timeout = 24 * time.Hour
@@ -204,7 +204,10 @@ func (l longRun) runOne(ctx context.Context, one slice) (passed bool, err error)
 		if took > sliceLimit {
 			fmt.Fprintf(out, "%s takes over %s: if the machine was idle, split it in testenv/suite/slices.go\n", one.name, sliceLimit)
 		}
-		err = errors.Join(err, updateRecord(func(rec record) { rec.note(one.name, l.commit, took, failure == nil) }))
+		err = errors.Join(err, updateRecord(func(rec record) {
+			rec.note(one.name, l.commit, took, failure == nil)
+			rec.noteSeed(one.name, seed, failure == nil)
+		}))
 	}
 	return failure == nil, err
 }

@@ -73,6 +73,31 @@ func TestAPassCountsFromANamedCommitOnUntilTheSliceFails(t *testing.T) {
 	}
 }
 
+func TestAFailedSliceIsDueUntilItsSeedPasses(t *testing.T) {
+	commit := repository(t)
+	t.Setenv("SEEDS", filepath.Join(t.TempDir(), "seeds"))
+	// It fails for its first seed alone, until there is a mend.
+	all := of("g", command{`sh -c 'echo $DROVER_SEED >>"$SEEDS"; test -e mend.go || test $DROVER_SEED != $(head -1 "$SEEDS")'`, 1, false}).slices()
+	for range 2 {
+		if got, err := runSlices(t.Context(), t, all, time.Time{}); err == nil || len(got) != 1 {
+			t.Fatalf("%q have begun, want a failure: %v", got, err)
+		}
+	}
+	l, _, err := suite{out: io.Discard, seed: 7}.beginLong(t.Context())
+	if err := errors.Join(err, l.runAll(t.Context(), all)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := runSlices(t.Context(), t, all, time.Time{}); err == nil || len(got) != 1 {
+		t.Fatalf("after a pass with another seed %q have begun, want a failure: %v", got, err)
+	}
+	commit(map[string]string{"mend.go": ""})
+	for _, want := range []int{1, 0} {
+		if got, err := runSlices(t.Context(), t, all, time.Time{}); err != nil || len(got) != want {
+			t.Fatalf("after the mend %q have begun, want %d: %v", got, want, err)
+		}
+	}
+}
+
 func TestSlicesOfAPairedGroupRunSideBySideAndCountApart(t *testing.T) {
 	repository(t)
 	pipe := filepath.Join(t.TempDir(), "pipe") // neither end opens without the other

@@ -21,7 +21,7 @@ func main() {
 	s := suite{out: os.Stdout}
 	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU()+1, "how many tests on hosts run side by side")
 	flag.BoolVar(&s.recording, "record", false, "add the results of tests on hosts to "+recordFile)
-	flag.Uint64Var(&s.seed, "seed", 0, "the seed of the slices; 0 gives each a new one")
+	flag.Uint64Var(&s.seed, "seed", 0, "the seed of the slices; 0 gives each a new one, or the one with which it has failed")
 	flag.StringVar(&s.args, "args", "", "further flags for the slices' tests, which then run whole and are not recorded")
 	flag.StringVar(&s.since, "since", "", "count the slices' passes on this commit and later ones, and not only those on HEAD")
 	flag.Parse()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ import (
 // recordFile is tracked, so that every clone knows what each test costs, and when it has last passed.
 const recordFile = "testenv/suite/record.tsv"
 
-var recordColumns = []string{"name", "share", "seconds", "runs", "failures", "tried", "passed", "when"}
+var recordColumns = []string{"name", "share", "seconds", "runs", "failures", "tried", "passed", "when", "seed"}
 
 // row is what is known of a test on hosts, or of a slice of the long tier.
 type row struct {
@@ -30,6 +31,7 @@ type row struct {
 	runs, failures int
 	tried, passed  string    // the commits of its last run and of its last pass
 	when           time.Time // of its last pass
+	seed           uint64    // with which a slice has failed, and not passed since; otherwise 0
 }
 
 // record holds rows by name.
@@ -68,6 +70,11 @@ func parseRow(fields []string) (r row, err error) {
 	if r.share > shares {
 		return r, fmt.Errorf("its share is %d, and there are %d", r.share, shares)
 	}
+	if fields[8] != never {
+		if r.seed, err = strconv.ParseUint(fields[8], 10, 63); err != nil {
+			return r, fmt.Errorf("its seed is %q", fields[8])
+		}
+	}
 	r.tried, r.passed = fields[5], fields[6]
 	if fields[7] != never {
 		r.when, err = time.Parse(time.RFC3339, fields[7])
@@ -77,6 +84,13 @@ func parseRow(fields []string) (r row, err error) {
 
 // never stands in a column that has no value yet.
 const never = "-"
+
+func (r row) failedSeed() string {
+	if r.seed == 0 {
+		return never
+	}
+	return strconv.FormatUint(r.seed, 10)
+}
 
 func (rec record) format() []byte {
 	var text bytes.Buffer
@@ -88,7 +102,7 @@ func (rec record) format() []byte {
 		if !r.when.IsZero() {
 			when = r.when.UTC().Format(time.RFC3339)
 		}
-		all = append(all, []string{name, strconv.Itoa(r.share), strconv.Itoa(r.seconds), strconv.Itoa(r.runs), strconv.Itoa(r.failures), r.tried, r.passed, when})
+		all = append(all, []string{name, strconv.Itoa(r.share), strconv.Itoa(r.seconds), strconv.Itoa(r.runs), strconv.Itoa(r.failures), r.tried, r.passed, when, r.failedSeed()})
 	}
 	_ = lines.WriteAll(all) // a buffer takes everything
 	return text.Bytes()
@@ -109,6 +123,17 @@ func (rec record) note(name, commit string, took time.Duration, passed bool) {
 		if isSlice(name) && r.passed == commit { // another seed has passed, and the slice is due all the same
 			r.passed = never
 		}
+	}
+	rec[name] = r
+}
+
+// noteSeed keeps the seed of a slice's failure until that seed passes. A pass with another one proves no mend.
+func (rec record) noteSeed(name string, seed uint64, passed bool) {
+	r := rec[name]
+	if !passed {
+		r.seed = cmp.Or(r.seed, seed)
+	} else if r.seed == seed {
+		r.seed = 0
 	}
 	rec[name] = r
 }

@@ -141,14 +141,16 @@ func TestANewTestGetsTheShortestShareWhenItHasPassed(t *testing.T) {
 }
 
 func TestTheRecordIsReadAsItWasWrittenOrRefused(t *testing.T) {
-	rec := record{"p TestA": {3, 20, 5, 1, "c2", "c1", time.Unix(1e9, 0).UTC()}, "sim/1": {0, 1, 1, 1, "c2", never, time.Time{}}}
+	rec := record{"p TestA": {3, 20, 5, 1, "c2", "c1", time.Unix(1e9, 0).UTC(), 0}, "sim/1": {0, 1, 1, 1, "c2", never, time.Time{}, 1799132381000000}}
 	text := string(rec.format())
 	for _, spelling := range []string{text, strings.ReplaceAll(text, "\n", "\r\n"), strings.TrimSpace(text), text + "\n\n", "\ufeff" + text} {
 		if got, err := parseRecord([]byte(spelling)); err != nil || !maps.Equal(got, rec) {
 			t.Errorf("%q is read as %+v: %v", spelling, got, err)
 		}
 	}
-	for _, bad := range []string{"<<<<<<< HEAD\n", "x\t13\t1\t1\t0\t-\t-\t-\n", "x\t1\tlong\t1\t0\t-\t-\t-\n", "x\t1\t1\t1\t0\t-\t-\tMonday\n"} {
+	for _, bad := range []string{
+		"<<<<<<< HEAD\n", "x\t13\t1\t1\t0\t-\t-\t-\t-\n", "x\t1\tlong\t1\t0\t-\t-\t-\t-\n", "x\t1\t1\t1\t0\t-\t-\tMonday\t-\n", "x\t1\t1\t1\t0\t-\t-\t-\tsome\n",
+	} {
 		if _, err := parseRecord([]byte(text + bad)); errs.KindOf(err) != errs.Invalid {
 			t.Errorf("with the line %q: %v", bad, err)
 		}
