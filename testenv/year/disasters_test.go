@@ -25,17 +25,18 @@ const wipeWorker = "systemctl stop drover-worker; cd /var/lib/drover; rm -rf ide
 
 // joinLocked runs the script forget on a machine, and makes it a member anew.
 func (w *world) joinLocked(m *machine, forget string) {
-	role := "worker"
+	// A maintenance may be rebooting the host. That would end a login before it unmounts the state's disk.
+	role, login := "worker", "cd /var/lib/drover && mountpoint -q . || exit 1; "
 	if !m.Options.Systemd {
-		role = "coordinator"
+		role, login = "coordinator", ""
 		w.must(m.Daemon.Kill(w.ctx))
 	}
 	var token api.Token
 	w.insist("a token for "+m.Name, func() bool { return w.ask(&token, "token", "new", "--role", role) })
-	w.insist(m.Name+" forgets its cluster", func() bool { w.bootLocked(m); return w.on(m, forget) })
+	w.insist(m.Name+" forgets its cluster", func() bool { w.bootLocked(m); return w.on(m, login+forget) })
 	w.insist(m.Name+" joins", func() bool {
 		w.bootLocked(m)
-		return w.on(m, program+" join --role "+role+m.identity()+" --token "+token.Token)
+		return w.on(m, login+program+" join --role "+role+m.identity()+" --token "+token.Token)
 	})
 	w.insist(m.Name+" starts", func() bool { w.bootLocked(m); return m.Restart(w.ctx) == nil }) // a first start needs room on the disk
 }
