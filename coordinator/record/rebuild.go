@@ -51,9 +51,11 @@ type rebuilder struct {
 	*State
 	c       meta
 	surveys map[string]workerapi.Survey
-	trees   map[string]map[string]workload.Status // by workload and host
+	trees   map[string]map[string]workload.Status // by workload and host, with the epoch of treeEpoch
 	points  map[string]migration.Epoch            // by workload: of its newest restore point
 	notes   []string
+	// highest maps a workload to the highest epoch that a host has reported for an older tree. It refuses orders below that.
+	highest map[string]migration.Epoch
 	// branches maps each workload to the latest branch among its restore points; see Workload.Branch.
 	branches map[string]time.Time
 }
@@ -129,11 +131,14 @@ func (r *rebuilder) note(format string, args ...any) {
 
 func (r *rebuilder) collect() {
 	r.trees, r.points = map[string]map[string]workload.Status{}, map[string]migration.Epoch{}
-	r.branches = map[string]time.Time{}
+	r.branches, r.highest = map[string]time.Time{}, map[string]migration.Epoch{}
 	for host, survey := range r.surveys {
 		for _, st := range survey.Workloads {
 			if r.trees[st.Name] == nil {
 				r.trees[st.Name] = map[string]workload.Status{}
+			}
+			if own := r.treeEpoch(host, st); own < st.Epoch {
+				r.highest[st.Name], st.Epoch = max(r.highest[st.Name], st.Epoch), own
 			}
 			r.trees[st.Name][host] = st
 		}
@@ -142,6 +147,18 @@ func (r *rebuilder) collect() {
 			r.branches[kept.Workload] = wallclock.Later(r.branches[kept.Workload], kept.Branch)
 		}
 	}
+}
+
+// treeEpoch returns the last epoch at which a host's copy is known to have been the workload's.
+func (r *rebuilder) treeEpoch(host string, st workload.Status) migration.Epoch {
+	own, older := r.surveys[host].TreeEpochs[st.Name]
+	if !older || lives[st.State] == Started {
+		return st.Epoch
+	}
+	if w := r.Workloads[st.Name]; w.Owner == host && w.Ended() && w.Epoch <= st.Epoch { // it stayed the owner when an order failed
+		return max(own, w.Epoch)
+	}
+	return own
 }
 
 // lives maps a host's workload states to the record's. It omits the states of leftover and incoming copies.
@@ -206,9 +223,14 @@ func (r *rebuilder) correct(name string, open *move) error {
 		}
 		w.FilesUnsure = w.FilesUnsure && host == w.Owner && lives[st.State] != Started
 		w.Owner, w.Epoch, w.Life = host, st.Epoch, lives[st.State]
-		r.takeEnd(&w, st)
+		if r.takeEnd(&w, st); w.Ended() { // orders may have failed since
+			w.Epoch = max(w.Epoch, r.highest[name])
+		}
 		if known && (w.Owner != was.Owner || w.Epoch != was.Epoch) {
 			r.note("%s is on %s at %s; the record had %s at %s", name, w.Owner, w.Epoch, was.Owner, was.Epoch)
+		}
+		if r.highest[name] > w.Epoch { // its host was taken for dead, and the tree is to be fenced
+			w = r.lose(w)
 		}
 	default:
 		w = r.lose(w)
@@ -294,7 +316,7 @@ func (r *rebuilder) lose(w Workload) Workload {
 	if r.points[w.Name] > w.Epoch { // the points have a later spec, even that of a new workload with this name
 		w.Spec.Revision = 0
 	}
-	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
+	w.Epoch = max(w.Epoch, r.points[w.Name], r.highest[w.Name]) + skippedEpochs
 	w.FilesUnsure = r.FormatNow() >= 4
 	if r.FormatNow() >= 5 {
 		w.Branch = wallclock.Later(r.c.time, w.Branch.Add(1))

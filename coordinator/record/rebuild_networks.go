@@ -68,7 +68,7 @@ func (r *rebuilder) claimRank(w Workload) int {
 	switch st, has := r.trees[w.Name][w.Owner]; {
 	case !w.Ended():
 		return 0
-	case has && st.Epoch == w.Epoch:
+	case has && max(st.Epoch, r.highest[w.Name]) == w.Epoch:
 		return 1
 	}
 	return 2

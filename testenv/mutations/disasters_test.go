@@ -20,6 +20,8 @@ var disasterBreakages = []breakage{
 		"./coordinator/record -run Takeover"},
 	{"disasters: a backup loses a workload on a host that it lacks", []edit{{"coordinator/record/rebuild.go", "if r.collect(); found.Stale {", "if r.collect(); false {"}},
 		"./coordinator/record -run Backup"},
+	{"disasters: an old copy counts with its raised epoch", []edit{{"coordinator/record/rebuild.go", "if !older || lives[st.State] == Started {", "if !older || true {"}},
+		"./coordinator/record -run RaisedEpoch"},
 	{"disasters: a restored record recovers by itself", []edit{{"coordinator/record/rebuild_backup.go", "if found.Stale && w.Life == Lost", "if false && w.Life == Lost"}},
 		"./coordinator/record -run Backup"},
 	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/internal/state/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},

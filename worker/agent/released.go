@@ -113,6 +113,8 @@ func (w foreignWorkloads) PointsOf(ctx context.Context, name string, tracking wo
 	return w.workloadMethods.PointsOf(ctx, name, released.TrackerOf(tracking))
 }
 
+func (w foreignWorkloads) TreeEpoch(name string) migration.Epoch { return w.Brief(name).Epoch }
+
 func (foreignWorkloads) Locate(context.Context, workload.Spec) (workload.Status, error) {
 	return workload.Status{}, errs.New(errs.Unavailable, "this worker knows only its services")
 }

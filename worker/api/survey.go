@@ -29,6 +29,9 @@ type Survey struct {
 	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
 	// Taking has the keys of the points that this host is ordered to take, by workload, even before the first.
 	Taking map[string]recoverykey.Wrapped `json:"taking,omitempty" since:"9"`
+	// TreeEpochs has, by workload, the epoch of each ended or fenced tree that is older than its status says. A status's
+	// epoch also rises when the tree moves away and when an order is withdrawn.
+	TreeEpochs map[string]migration.Epoch `json:"tree_epochs,omitempty" since:"9"`
 	// Routes has the cluster's networks as the host knows them, their version, and the host's own end of the tunnel.
 	Routes routes.View `json:"routes,omitzero" since:"9"`
 }

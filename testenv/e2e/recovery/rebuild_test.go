@@ -62,3 +62,43 @@ func TestASurvivorThatMissedVerdictsRebuildsTheCluster(t *testing.T) {
 	f.repair(t, f.Member(t, "gamma"), false)
 	f.onlyOn(t, f.Workload(t, name).Owner)
 }
+
+// TestARebuildDoesNotGoBackToAnOldCopy leaves ended copies on alpha whose epochs are no lower than the owner's: that of
+// refused has risen with a failed restore, and that of left with its move.
+func TestARebuildDoesNotGoBackToAnOldCopy(t *testing.T) {
+	c := fixture.New(t, cluster.Options{Coordinators: []string{"ceres", "eris", "pluto"}, Workers: []string{"alpha", "beta"}})
+	f, survivor, names := &field{Cluster: c}, c.Coordinators[0], []string{"refused", "left"}
+	for _, name := range names {
+		f.Do(t, "run", name, "--host", "alpha", "--", "sleep", "1d")
+	}
+	f.Do(t, "protect", "refused", "--to", "beta")
+	fixture.Check(t, survivor.Daemon.Kill(t.Context()))
+	c.AwaitState(t, "left", workload.Running) // the others have a leader
+	f.Do(t, "migrate", "left", "--to", "beta", "--source-final-state", "stopped")
+	f.Do(t, "stop", "left")
+	f.Do(t, "stop", "refused")
+	f.Do(t, "recover", "refused")
+	f.Do(t, "stop", "refused")
+	if a := c.Ask(t, "restore", "refused", "--host", "alpha", "--dir", "/var/empty"); !strings.Contains(a.Complaint, "restore refused on alpha") {
+		t.Fatalf("alpha has not refused a restore without a checkpoint: %s", a)
+	}
+	f.strike(t, f.Member(t, "alpha"), false) // the stopped copy ends
+	f.repair(t, f.Member(t, "alpha"), false)
+	c.AwaitWorkload(t, "left", "alpha has told of that end", func(w api.Workload) bool {
+		return len(w.Copies) == 1 && w.Copies[0].State != workload.Fenced
+	})
+	for _, m := range c.Coordinators[1:] {
+		fixture.Check(t, m.Daemon.Kill(t.Context()))
+	}
+
+	t.Log(c.Do(t, "cluster", "rebuild", "--off", "eris,pluto", "--reason", "a test has struck them"))
+	fixture.Check(t, survivor.Restart(t.Context()))
+	for _, name := range names {
+		c.AwaitWorkload(t, name, name+" has exited", func(w api.Workload) bool { return w.Status.State == workload.Exited })
+		if f.Do(t, "start", name); f.Workload(t, name).Owner != "beta" {
+			t.Errorf("%s has started on its old files", name)
+			continue
+		}
+		c.Move(t, name, "alpha") // which refuses epochs below its own
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot"
@@ -34,10 +35,13 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 	}
 	out.Parts = slices.DeleteFunc(out.Parts, func(p workerapi.Part) bool { return !wanted(p.Spec.Name) })
 	out.Workloads = slices.DeleteFunc(out.Workloads, func(st workload.Status) bool { return !wanted(st.Name) })
-	out.Taking = map[string]recoverykey.Wrapped{}
+	out.Taking, out.TreeEpochs = map[string]recoverykey.Wrapped{}, map[string]migration.Epoch{}
 	for _, st := range out.Workloads {
 		if wrapped := a.guard.WrappedKey(st.Name); len(wrapped) > 0 {
 			out.Taking[st.Name] = wrapped
+		}
+		if epoch := a.workloads.TreeEpoch(st.Name); epoch < st.Epoch {
+			out.TreeEpochs[st.Name] = epoch
 		}
 	}
 	return out, err

@@ -25,6 +25,7 @@ type Workloads interface {
 	// Queries.
 	Has(name string) bool
 	Brief(name string) workload.Status
+	TreeEpoch(name string) migration.Epoch
 	Locate(ctx context.Context, spec workload.Spec) (workload.Status, error)
 	SetAside() ([]workerapi.SetAside, error)
 	Execs() *execs.Set

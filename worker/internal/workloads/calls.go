@@ -48,6 +48,9 @@ func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 // Brief calls [registry.Registry.Brief].
 func (h *Host) Brief(name string) workload.Status { return h.registry.Brief(name) }
 
+// TreeEpoch returns the [records.Record.TreeEpoch] of a workload.
+func (h *Host) TreeEpoch(name string) migration.Epoch { return h.here.Store.Get(name).TreeEpoch() }
+
 // Stale calls [registry.Registry.Stale].
 func (h *Host) Stale(context.Context) (map[string][]string, error) { return h.registry.Stale(), nil }
 

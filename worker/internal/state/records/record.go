@@ -29,6 +29,8 @@ type Record struct {
 	Epoch migration.Epoch `json:"epoch"` // the newest seen for this name
 	State workload.State  `json:"state"`
 	Boot  string          `json:"boot"` // the kernel's boot id when the tree lived
+	// Raised tells Epoch apart from that of the tree; see TreeEpoch.
+	Raised Raised `json:"raised,omitzero"`
 
 	Pid   int    `json:"pid,omitempty"`
 	Birth uint64 `json:"birth,omitempty"` // keeper.Birth; detects pid reuse

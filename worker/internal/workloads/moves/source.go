@@ -261,7 +261,8 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 			if err := src.client.Forget(ctx); err != nil {
 				return err
 			}
-			r.Epoch, r.State = r.Epoch+1, workload.Fenced
+			r.Raise(r.Epoch + 1)
+			r.State = workload.Fenced
 			// The tree is stopped by a signal, so it no longer needs the freezer.
 			return src.group().Thaw(ctx)
 		}

@@ -135,7 +135,7 @@ func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epo
 				return workload.Status{}, err
 			}
 		}
-		r.Epoch = epoch + 1
+		r.Raise(epoch + 1)
 		if err := fe.Here.Store.Put(r); err != nil {
 			return workload.Status{}, err
 		}

@@ -104,7 +104,7 @@ func (rs *Restorer) RestoreAs(
 	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
 		PlanPids(rs.Log, &r, images.Pids())
 	}
-	if old.Listed() && old.Epoch >= m.Epoch { // this host has had the workload since, and has later start files
+	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files
 		m.Attached = nil
 	}
 	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
