@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/linux/fdpass"
 	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/thread"
@@ -271,7 +272,7 @@ func (s *swrk) read(ctx context.Context, b []byte) (int, error) {
 	stop := context.AfterFunc(ctx, func() { _ = s.conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for {
-		n, err := s.conn.Read(b)
+		n, err := fdpass.Read(s.conn, b)
 		if !errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
 			return n, err
 		}

@@ -51,7 +51,7 @@ func (f Forecasts) Send(ctx context.Context, list []byte) error {
 	if err := fdpass.SendFiles(f.conn, []byte{0}, file); err != nil {
 		return err
 	}
-	_, err = f.conn.Read(make([]byte, 1))
+	_, err = fdpass.Read(f.conn, make([]byte, 1))
 	return err
 }
 

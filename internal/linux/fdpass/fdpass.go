@@ -4,6 +4,7 @@ package fdpass
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"runtime"
@@ -56,8 +57,7 @@ type Packet struct {
 func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFDs))
 	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob) // passes MSG_CMSG_CLOEXEC
-	if errors.Is(err, unix.ECONNRESET) {
-		// The other end has left a packet unread. The kernel says so before it delivers the rest.
+	if mayBeEarly(err) {
 		n, oobn, flags, _, err = c.ReadMsgUnix(buf, oob)
 	}
 	if err != nil {
@@ -75,6 +75,22 @@ func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
 	}
 	return p, nil
 }
+
+// Read reads one packet that has no descriptors.
+func Read(c net.Conn, buf []byte) (int, error) {
+	n, err := c.Read(buf)
+	if mayBeEarly(err) {
+		return c.Read(buf)
+	}
+	return n, err
+}
+
+// mayBeEarly reports whether a read may have told of the other end's closing while its packets are still queued. The
+// next read is reliable.
+//
+// ECONNRESET comes first if that end has left a packet unread. EOF comes first if it sends and closes between the
+// kernel's look at the queue and its look at the socket's state (__unix_dgram_recvmsg).
+func mayBeEarly(err error) bool { return errors.Is(err, unix.ECONNRESET) || errors.Is(err, io.EOF) }
 
 // Files wraps the descriptors in files, which then own them. Call it at most once.
 func (p Packet) Files() (files []*os.File) {

@@ -2,6 +2,7 @@ package fdpass
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -74,5 +75,34 @@ func TestALastPacketArrivesAlthoughItsSenderLeftOneUnread(t *testing.T) {
 	must(t, errors.Join(Send(ends[0], []byte("cancel")), Send(ends[1], []byte("done")), ends[1].Close()))
 	if p, err := Receive(ends[0], make([]byte, 8), 1); err != nil || string(p.Data) != "done" {
 		t.Errorf("%q has come: %v", p.Data, err)
+	}
+}
+
+// earlyEnd reports EOF once before it reads, as the kernel does if it loses a race with the other end.
+type earlyEnd struct {
+	net.Conn
+	told bool
+}
+
+func (c *earlyEnd) Read(b []byte) (int, error) {
+	if !c.told {
+		c.told = true
+		return 0, io.EOF
+	}
+	return c.Conn.Read(b)
+}
+
+func TestAnEndThatIsToldEarlyLosesNoPacket(t *testing.T) {
+	ends := pair(t)
+	must(t, errors.Join(Send(ends[0], []byte("a")), ends[0].Close()))
+	c, b := &earlyEnd{Conn: ends[1]}, make([]byte, 2)
+	if n, err := Read(c, b); n != 1 || err != nil {
+		t.Errorf("the last packet: %d bytes, %v", n, err)
+	}
+	if _, err := Read(c, b); !errors.Is(err, io.EOF) {
+		t.Errorf("after it: %v", err)
+	}
+	if _, err := Receive(ends[1], b, 1); !errors.Is(err, io.EOF) {
+		t.Errorf("after it, with descriptors: %v", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fdpass"
 )
 
 // Dir is a directory, 0700, that has the CRIU shim and its socket. It goes first in the PATH of a container's manager.
@@ -90,7 +91,7 @@ func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn,
 // receive reads one packet.
 func receive(conn net.Conn, v any) error {
 	b := make([]byte, 32<<10)
-	n, err := conn.Read(b)
+	n, err := fdpass.Read(conn, b)
 	if err != nil {
 		return err
 	}
