@@ -55,20 +55,28 @@ func (a *app) cmdPointsVerify() *cobra.Command {
 		if err := a.Show(render.Verified(found)); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(found.Points, func(p api.Point) bool { return p.Damage != "" }) {
-			return errs.New(errs.Failed, "%s has damaged restore points", name).
-				WithNext("check those disks; the points stay until --keep ends them, and a running service sends a whole one: drover list points %s", name)
-		}
-		if len(found.Unread) > 0 {
-			return errs.New(errs.Failed, "not all restore points of %s were read: %s", name, strings.Join(found.Unread, "; ")).WithNext("drover health")
-		}
-		if len(found.Points) == 0 {
-			return errs.New(errs.Failed, "%s has no restore point", name).WithNext("drover show %s", name)
-		}
-		return nil
+		return verifyError(name, found)
 	}))
 	cmd.Flags().BoolVar(&offsite, "offsite", false, "read the points at its off-site target instead")
 	return cmd
+}
+
+// verifyError returns nil if there are points, and all were read and are whole.
+func verifyError(name string, found api.Verified) error {
+	damaged := slices.ContainsFunc(found.Points, func(p api.Point) bool { return p.Damage != "" })
+	unread := strings.Join(found.Unread, "; ")
+	switch {
+	case damaged && unread != "":
+		return errs.New(errs.Failed, "%s has damaged restore points, and not all of its points were read: %s", name, unread).WithNext("drover health")
+	case damaged:
+		return errs.New(errs.Failed, "%s has damaged restore points", name).
+			WithNext("check those disks; the points stay until --keep ends them, and a running service sends a whole one: drover list points %s", name)
+	case unread != "":
+		return errs.New(errs.Failed, "not all restore points of %s were read: %s", name, unread).WithNext("drover health")
+	case len(found.Points) == 0:
+		return errs.New(errs.Failed, "%s has no restore point", name).WithNext("drover show %s", name)
+	}
+	return nil
 }
 
 func (a *app) verifyOffsite(ctx context.Context, c *cluster, name string) error {
