@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,11 @@ func (a answer) ok() bool { return a.code == 0 }
 func (a answer) unavailable() bool {
 	return a.code == errs.Unavailable.ExitCode() || a.code == errs.Timeout.ExitCode() || a.code < 0
 }
+
+// readAllPoints reports whether `points verify` has come to its end on every host, with or without damage.
+func (a answer) readAllPoints() bool { return a.ok() || verdict.MatchString(a.complaint) }
+
+var verdict = regexp.MustCompile(`(?m)(has damaged (restore|off-site) points|has no restore point|has no point of it)$`)
 
 func (a answer) interrupted() bool { return strings.Contains(a.complaint, "drover: interrupted") }
 

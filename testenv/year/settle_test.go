@@ -165,14 +165,14 @@ func (s *settling) undoOf(d definition) *obstacle {
 		}
 		return hindered(5, "%s is in no set", d.name)
 	case asked(damaged) && w.Protection != nil: // a host reads its points once a day, and that day has passed
-		if a := s.do("points", "verify", d.name); !a.unavailable() {
+		if a := s.do("points", "verify", d.name); a.readAllPoints() {
 			s.intents.drop(damaged, d.name)
 			s.intents.add(verified, d.name)
 		}
 		return hindered(5, "the points of %s are not verified", d.name)
 	}
 	if w.Offsite != nil && s.intents.has(archived, "unlisted") { // and it reads the bucket once a month
-		if a := s.do("points", "verify", d.name, "--offsite"); !a.unavailable() {
+		if a := s.do("points", "verify", d.name, "--offsite"); a.readAllPoints() {
 			s.intents.drop(archived, "unlisted")
 		}
 		return hindered(5, "the off-site points of %s are not verified", d.name)
