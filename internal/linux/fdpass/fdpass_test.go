@@ -78,31 +78,22 @@ func TestALastPacketArrivesAlthoughItsSenderLeftOneUnread(t *testing.T) {
 	}
 }
 
-// earlyEnd reports EOF once before it reads, as the kernel does if it loses a race with the other end.
-type earlyEnd struct {
-	net.Conn
-	told bool
-}
-
-func (c *earlyEnd) Read(b []byte) (int, error) {
-	if !c.told {
-		c.told = true
-		return 0, io.EOF
-	}
-	return c.Conn.Read(b)
-}
-
+// An empty packet reads as EOF, as does a race that the kernel loses with the other end's closing.
 func TestAnEndThatIsToldEarlyLosesNoPacket(t *testing.T) {
-	ends := pair(t)
-	must(t, errors.Join(Send(ends[0], []byte("a")), ends[0].Close()))
-	c, b := &earlyEnd{Conn: ends[1]}, make([]byte, 2)
-	if n, err := Read(c, b); n != 1 || err != nil {
-		t.Errorf("the last packet: %d bytes, %v", n, err)
-	}
-	if _, err := Read(c, b); !errors.Is(err, io.EOF) {
-		t.Errorf("after it: %v", err)
-	}
-	if _, err := Receive(ends[1], b, 1); !errors.Is(err, io.EOF) {
-		t.Errorf("after it, with descriptors: %v", err)
+	for name, read := range map[string]func(*net.UnixConn, []byte) (int, error){
+		"Read": func(c *net.UnixConn, b []byte) (int, error) { return Read(c, b) },
+		"Receive": func(c *net.UnixConn, b []byte) (int, error) {
+			p, err := Receive(c, b, 1)
+			return len(p.Data), err
+		},
+	} {
+		ends, b := pair(t), make([]byte, 2)
+		must(t, errors.Join(Send(ends[0], nil), Send(ends[0], []byte("a")), ends[0].Close()))
+		if n, err := read(ends[1], b); n != 1 || err != nil {
+			t.Errorf("%s of the last packet: %d bytes, %v", name, n, err)
+		}
+		if _, err := read(ends[1], b); !errors.Is(err, io.EOF) {
+			t.Errorf("%s after it: %v", name, err)
+		}
 	}
 }
