@@ -106,3 +106,23 @@ func TestASandboxNeedsItsWritableSettingsOnTheTarget(t *testing.T) {
 	s.Move(t, "kiosk", "beta")
 	on(t, s.Beta, "test $(stat -c %U:%a /etc/kiosk) = daemon:700 -a -s /etc/kiosk/state")
 }
+
+// A failed restore raises the epoch of alpha's old copy above that of the point.
+func TestARecoveryBringsStartFilesToAFormerHostOnWhichARestoreFailed(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, tillService+"systemctl start till")
+	on(t, s.Beta, tillService)
+	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
+	s.Do(t, "protect", "till", "--every", "1h", "--to", "beta")
+	s.Do(t, "stop", "till")
+	s.Do(t, "recover", "till")
+	on(t, s.Beta, "echo V=2 >/etc/default/till")
+	s.Do(t, "protect", "till", "--every", "1h", "--to", "alpha")
+	s.Do(t, "stop", "till")
+	if a := s.Ask(t, "restore", "till", "--host", "alpha", "--dir", "/var/empty"); !strings.Contains(a.Complaint, "restore till on alpha") {
+		t.Fatalf("alpha has not refused a restore without a checkpoint: %s", a)
+	}
+	s.Do(t, "recover", "till")
+	on(t, s.Alpha, "grep V=2 /etc/default/till")
+	soon(t, s.Alpha, "systemctl is-active till")
+}
