@@ -140,7 +140,10 @@ func (c *Controller) switchOnLocked(ctx context.Context, s *state) (err error) {
 		}
 		s.Gated = true
 	case !jobs.CanSwitch(s.Jobs, now):
-		return nil
+		if s.Protected && gate.IsOpen() { // Ungate may have run; an open gate switches nothing, but stops the next boot
+			_, err = gate.Put(ctx, s.Jobs)
+		}
+		return err
 	case !gate.IsOpen(): // also after a boot
 		for i := range s.Jobs {
 			s.Jobs[i].Off = true
