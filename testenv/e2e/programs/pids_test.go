@@ -67,15 +67,18 @@ func TestADrillPassesIfAPidIsTakenDuringItsRestore(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid; systemd-run -q -u idle -p StandardOutput=null -p StandardError=null sleep 9999")
 	s.Do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
-	s.Do(t, "protect", "idle", "--every", "1h")
-	newestPoint(t, s, "idle")
-	const takeLate = `until compgen -G '/run/drover/drills/*/keepers/*'; do :; done
+	// A restore plans its pids, and then waits for its keeper, which stays frozen until the pid is taken.
+	const keepers = "/sys/fs/cgroup/drover/_keepers"
+	const takeLate = `until compgen -G '/run/drover/drills/*/keepers/*'; do sleep 0.05; done
 		kill -STOP $0
-		until test -e /proc/$1; do echo $(($1 - 1)) > /proc/sys/kernel/ns_last_pid; sleep 9998 & done
-		kill -CONT $0; wait`
+		until echo $(($1 - 1)) > /proc/sys/kernel/ns_last_pid; sleep 9998 & test $! = $1; do kill $!; sleep 0.05; done
+		kill -CONT $0; echo 0 > ` + keepers + `/cgroup.freeze; wait`
 	fixture.Check(t, os.WriteFile(s.Beta.Path("/srv/take"), []byte(takeLate), 0o644))
 	pid := pidsOf(t, s, "idle")[0]
+	on(t, s.Beta, "mkdir -p "+keepers+"; echo 1 > "+keepers+"/cgroup.freeze")
 	on(t, s.Beta, `systemd-run -q bash -c '. /srv/take' $(systemctl show -P MainPID drover-worker) `+pid)
+	s.Do(t, "protect", "idle", "--every", "1h")
+	newestPoint(t, s, "idle")
 	s.Do(t, "drill", "idle")
 	on(t, s.Beta, "grep -q 9998 /proc/"+pid+"/cmdline")
 	hasNoInit(t, s.Beta)
