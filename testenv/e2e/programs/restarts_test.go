@@ -442,3 +442,17 @@ func TestAServiceStartsAgainIfItsHostHasLostTheRecordOfAFailedStart(t *testing.T
 	powerOn(t, s.Alpha)
 	s.AwaitState(t, "job", workload.Running)
 }
+
+func TestARestartIsNotAwaitedIfItsTreeWasStoppedWhileTheWorkerHung(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, `printf '[Service]\nExecStart=sleep 9999\nRestart=on-failure\nRestartSec=1h\n' >/etc/systemd/system/idle.service
+		systemctl start idle`)
+	s.Do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
+	on(t, s.Alpha, "systemctl kill -s KILL --kill-whom=main idle")
+	s.AwaitWorkload(t, "idle", "it is being restarted", func(w api.Workload) bool { return w.Status.End.Restarts() })
+	on(t, s.Alpha, `systemctl kill -s STOP --kill-whom=main drover-worker; systemctl restart idle; systemctl stop idle
+		systemctl kill -s CONT --kill-whom=main drover-worker`)
+	s.AwaitWorkload(t, "idle", "no restart is awaited", func(w api.Workload) bool { return w.Status.End != nil && !w.Status.End.Restarts() })
+	s.Do(t, "start", "idle")
+	s.AwaitState(t, "idle", workload.Running)
+}

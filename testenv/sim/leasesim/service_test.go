@@ -1,6 +1,8 @@
 package leasesim
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +25,16 @@ func TestAServiceUnderALeaseRunsOnOneHost(t *testing.T) {
 	runAll(t, max(*schedules/4, 300), []workload.Spec{unit, command}, serviceFaults, "restarted under its lease", "restarted while the worker hangs",
 		"restarted after the lease's end", "command waits for the release", "command restarted", "started after a boot", "start refused",
 		"relinquished", "relinquishing refused", "armed and silent", "recovered by hand", "disarmed when it is back", "recovered", "frozen")
+}
+
+// In these schedules systemd restarts a crashed unit, and somebody stops it, all while the worker hangs.
+func TestAServiceThatWasStoppedUnseenCanBeStarted(t *testing.T) {
+	for _, seed := range []uint64{1799158892387418, 1799158921952594} {
+		w := newWorld(t, seed, unit, slices.Concat(faults, serviceFaults, serviceFaults), map[string]int{})
+		if err := w.run(); err != nil || w.tried["restart given up"] == 0 {
+			t.Errorf("seed %d: %v\n%s", seed, err, strings.Join(w.trace, "\n"))
+		}
+	}
 }
 
 // service is what a host has of a workload beyond the status of its last tree. A unit is pinned, as it is protected.
@@ -108,6 +120,10 @@ func (h *host) supervise() {
 	case !w.isUnit() && h.held.ID == 0:
 		w.note(h.name, "command restarted")
 		h.start(h.tree.Epoch)
+	case w.isUnit() && h.restartAt == 0 && h.tree.End.Restarts(): // the next tree has come and gone while the worker hung
+		w.note(h.name, "restart given up")
+		polled, _ := restart.Next(h.restartState(), restart.ManagerPolled{})
+		h.setEnd(*polled.End)
 	}
 }
 
