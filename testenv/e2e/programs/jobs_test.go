@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 const tillService = `useradd -r -u 871 till; mkdir -p /opt/till/1; ln -s 1 /opt/till/current
@@ -142,4 +144,42 @@ func TestJobsEndWithTheLeaseWhileTheWorkerIsDown(t *testing.T) {
 	tillJobsAre(t, s.Beta, "active")
 	tillJobsAre(t, s.Alpha, "inactive")
 	on(t, s.Alpha, "systemctl kill -s CONT --kill-whom=main drover-worker")
+}
+
+func TestNoPointHasAJobThatItsHostsBootWouldStart(t *testing.T) {
+	const readOnly = "mount -o bind,ro /etc/cron.d /etc/cron.d"
+	s := unitCluster(t)
+	on(t, s.Alpha, tillService+`systemctl -q enable --now till; echo '0 0 1 1 * till true' >/etc/cron.d/till
+		cd /etc/systemd/system; printf '[Service]\nUser=till\nExecStart=true\n' >late.service
+		printf '[Timer]\nOnCalendar=yearly\n[Install]\nWantedBy=timers.target\n' >late.timer`)
+	on(t, s.Beta, tillService)
+	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
+
+	t.Log("protection does not begin while a gate cannot be written")
+	on(t, s.Alpha, readOnly)
+	s.Refuses(t, errs.Failed, []string{"/etc/cron.d/till", "read-only"}, "protect", "till", "--every", "1s")
+	s.Do(t, "update", "till", "--job", "/etc/cron.d/till:stay") // as the error advises
+	newestPoint(t, s, "till")
+	on(t, s.Alpha, "umount /etc/cron.d")
+	s.Do(t, "update", "till", "--job", "/etc/cron.d/till")
+	soon(t, s.Alpha, "grep this-boot /etc/cron.d/till")
+
+	t.Log("later jobs without a gate stop no point, also after a restart of the worker")
+	on(t, s.Alpha, `cd /etc/systemd/system; mkdir late.timer.d; mount -o bind,ro late.timer.d late.timer.d
+		systemctl -q enable --now late.timer; `+readOnly+`
+		mkdir /run/etc; mount --bind --make-private /etc /run/etc; echo '0 0 2 1 * till false' >/run/etc/cron.d/late`)
+	s.AwaitProblem(t, reason.RepairFailed, "alpha")
+	fixture.Check(t, s.Alpha.Restart(t.Context()))
+	on(t, s.Alpha, "echo latest >/var/lib/till/data")
+	written := time.Now()
+	fixture.Await(t, s, "till has a newer point", fixture.Of((*client.Client).Points, "till"), func(list api.PointList) bool {
+		return len(list.Points) > 0 && list.Points[0].Time.After(written)
+	})
+
+	t.Log("a recovery leaves them on the host that could not gate them")
+	powerOff(t, s.Alpha)
+	s.AwaitSilent(t, "alpha")
+	s.Do(t, "recover", "till", "--off", "alpha", "--reason", "a test has switched it off")
+	soon(t, s.Beta, "grep true /etc/cron.d/till && test -e /run/drover-till.jobs.this-boot")
+	on(t, s.Beta, "grep latest /var/lib/till/data && ! grep -r false /etc/cron.d && ! systemctl is-active late.timer")
 }

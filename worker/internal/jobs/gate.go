@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,20 +61,36 @@ func (g Gate) Shut(ctx context.Context) error {
 	return errors.Join(err, g.SetOpen(false)) // the worker may have opened it before a unit was stopped
 }
 
-// Put puts jobs behind the gate, and reports whether a unit lacked it.
+// Put puts jobs behind the gate, and reports whether it has given one to a unit.
 func (g Gate) Put(ctx context.Context, all []Job) (changed bool, err error) {
 	want := fmt.Sprintf(gateDropIn, g, token(string(g)))
 	for _, j := range all {
 		if j.Unit == "" {
 			err = errors.Join(err, editCrontab(j.File, func(c *crontab) { c.setGate(j, string(g)) }))
 		} else if has, _ := os.ReadFile(dropInOf(j.Unit)); !j.StartsWorkload && string(has) != want {
-			changed, err = true, errors.Join(err, writeDropIn(dropInOf(j.Unit), want))
+			failed := writeDropIn(dropInOf(j.Unit), want)
+			changed, err = changed || failed == nil, errors.Join(err, failed)
 		}
 	}
-	if changed && err == nil {
-		err = withUnits(ctx, func(u supervisor.Units) error { return u.Reload(ctx) })
+	if changed { // also after another job's failure, because the next call finds this one written
+		err = errors.Join(err, withUnits(ctx, func(u supervisor.Units) error { return u.Reload(ctx) }))
 	}
 	return changed, err
+}
+
+// LacksGate reports whether this host's next boot would start a job, because its files have no gate.
+func (j Job) LacksGate() bool {
+	switch {
+	case j.Unwritten || j.StartsWorkload:
+		return false
+	case j.Unit != "":
+		return !exists(dropInOf(j.Unit))
+	}
+	text, err := os.ReadFile(j.File)
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	return slices.ContainsFunc(parseCrontab(j.File, string(text)).lines, func(l line) bool { return l.job.Is(j) && l.gatedBy == "" })
 }
 
 // Entries returns the cron entries behind the gate in the files of the jobs, as they read now.

@@ -70,15 +70,17 @@ func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSee
 	return services.LastChanges(ctx, dirs)
 }
 
-// Pin calls [services.Controller.Pin].
+// Pin calls [attached.Controller.Protect] and [services.Controller.Pin].
 func (h *Host) Pin(ctx context.Context, name string) error {
-	h.attached.SetProtected(ctx, name, true)
+	if err := h.attached.Protect(ctx, name); err != nil {
+		return err
+	}
 	return h.services.Pin(ctx, name)
 }
 
-// Unprotected calls [services.Controller.Unpin].
+// Unprotected calls [attached.Controller.Unprotect] and [services.Controller.Unpin].
 func (h *Host) Unprotected(ctx context.Context, name string) error {
-	h.attached.SetProtected(ctx, name, false)
+	h.attached.Unprotect(ctx, name)
 	return h.services.Unpin(ctx, name)
 }
 

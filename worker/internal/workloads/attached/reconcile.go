@@ -201,12 +201,6 @@ func (c *Controller) startLocked(ctx context.Context, s *state, j *jobs.Job, now
 	return err
 }
 
-// SetProtected says whether a workload has restore points. No boot starts the jobs of such a workload, because it may
-// have been recovered elsewhere.
-func (c *Controller) SetProtected(ctx context.Context, name string, is bool) {
-	c.changeAndReconcile(ctx, name, func(s *state) { s.Protected = is })
-}
-
 // changeAndReconcile leaves any failure to Reconcile, which tries again and reports it.
 func (c *Controller) changeAndReconcile(ctx context.Context, name string, f func(*state)) {
 	_ = c.change(name, func(s *state) error { f(s); return c.reconcileLocked(ctx, s) })

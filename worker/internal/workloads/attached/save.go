@@ -32,6 +32,7 @@ func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 	if sv.r.Spec = spec; len(sv.r.Pids()) == 0 { // a search needs its processes
 		return sv.text, nil
 	}
+	isWhole := true
 	_ = c.change(spec.Name, func(s *state) error { // a full disk prevents no restore point
 		var v survey
 		if v, err = c.refreshLocked(ctx, s, sv.r); err != nil {
@@ -40,7 +41,13 @@ func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 		if b = c.bundle(s, v); s.Arrival != nil {
 			b.Jobs = slices.Clone(s.Arrival.Jobs)
 		}
-		return c.reconcileLocked(ctx, s) // a job gets its gate before a point has it
+		isOwn := s.Arrival == nil
+		failed := c.reconcileLocked(ctx, s) // a job gets its gate before a point has it
+		if isOwn && s.Protected && slices.ContainsFunc(b.Jobs, jobs.Job.LacksGate) {
+			// After a recovery it would run there, and also here from this host's next boot on.
+			b.Jobs, isWhole = slices.DeleteFunc(b.Jobs, jobs.Job.LacksGate), false
+		}
+		return failed
 	})
 	if err != nil {
 		return nil, err
@@ -50,6 +57,9 @@ func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 	}
 	if sv.last, sv.text = b, nil; !b.isEmpty() {
 		sv.text, err = json.Marshal(b)
+	}
+	if !isWhole {
+		sv.last = Bundle{} // the gate may be there for the next point
 	}
 	return sv.text, err
 }

@@ -60,7 +60,9 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	ca.Attached.SetProtected(ctx, name, true)
+	if err := ca.Attached.Protect(ctx, name); err != nil {
+		return nil, err
+	}
 	if err := ca.Services.Pin(ctx, name); err != nil {
 		return nil, err
 	}
