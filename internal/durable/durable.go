@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // draftSuffix marks a file or directory that is still being written. The next write reuses a draft left by a crash.
@@ -71,8 +72,13 @@ func Remove(path string) error {
 }
 
 // ReplaceShared is Replace for a directory that other programs read or write. The draft has a hidden, unique name and
-// is removed on failure, so calls may overlap.
-func ReplaceShared(path string, content []byte, mode fs.FileMode) error {
+// is removed on failure, so calls may overlap. Errors name path instead, so that a lasting failure keeps its text.
+func ReplaceShared(path string, content []byte, mode fs.FileMode) (err error) {
+	defer func() {
+		if errno, ok := errors.AsType[syscall.Errno](err); ok {
+			err = &fs.PathError{Op: "write", Path: path, Err: errno}
+		}
+	}()
 	f, err := os.CreateTemp(filepath.Dir(path), ".drover-*")
 	if err != nil {
 		return err
