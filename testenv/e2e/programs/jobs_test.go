@@ -155,20 +155,25 @@ func TestNoPointHasAJobThatItsHostsBootWouldStart(t *testing.T) {
 	on(t, s.Beta, tillService)
 	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
 
-	t.Log("protection does not begin while a gate cannot be written")
+	t.Log("no move and no protection begins while a gate cannot be written")
 	on(t, s.Alpha, readOnly)
-	s.Refuses(t, errs.Failed, []string{"/etc/cron.d/till", "read-only"}, "protect", "till", "--every", "1s")
-	s.Do(t, "update", "till", "--job", "/etc/cron.d/till:stay") // as the error advises
+	s.Refuses(t, errs.Refused, []string{"/etc/cron.d/till", "read-only"}, "migrate", "till", "--to", "beta")
+	refusal := s.Refuses(t, errs.Failed, []string{"next boot", "/etc/cron.d/till", "read-only"}, "protect", "till", "--every", "1s")
+	_, advice, _ := strings.Cut(refusal.Complaint, "`")
+	on(t, s.Coordinators[0], strings.TrimRight(advice, "`\n"))
 	newestPoint(t, s, "till")
 	on(t, s.Alpha, "umount /etc/cron.d")
-	s.Do(t, "update", "till", "--job", "/etc/cron.d/till")
+	s.Do(t, "update", "till", "--job", "/etc/cron.d/till#true")
 	soon(t, s.Alpha, "grep this-boot /etc/cron.d/till")
 
 	t.Log("later jobs without a gate stop no point, also after a restart of the worker")
 	on(t, s.Alpha, `cd /etc/systemd/system; mkdir late.timer.d; mount -o bind,ro late.timer.d late.timer.d
 		systemctl -q enable --now late.timer; `+readOnly+`
 		mkdir /run/etc; mount --bind --make-private /etc /run/etc; echo '0 0 2 1 * till false' >/run/etc/cron.d/late`)
-	s.AwaitProblem(t, reason.RepairFailed, "alpha")
+	if p := s.AwaitProblem(t, reason.RepairFailed, "alpha"); !strings.Contains(p.Text, "a recovery would come without") ||
+		strings.Contains(p.Text, ".drover-") || !strings.Contains(p.Command, "late.timer:stay") {
+		t.Errorf("the problem is not told well: %+v", p)
+	}
 	fixture.Check(t, s.Alpha.Restart(t.Context()))
 	on(t, s.Alpha, "echo latest >/var/lib/till/data")
 	written := time.Now()

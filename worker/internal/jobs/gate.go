@@ -12,8 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/supervisor"
 )
 
@@ -91,6 +94,27 @@ func (j Job) LacksGate() bool {
 		return !errors.Is(err, os.ErrNotExist)
 	}
 	return slices.ContainsFunc(parseCrontab(j.File, string(text)).lines, func(l line) bool { return l.job.Is(j) && l.gatedBy == "" })
+}
+
+// CheckGate fails if a job lacks a gate, and its files are read-only or immutable.
+func (j Job) CheckGate() error {
+	if !j.LacksGate() {
+		return nil
+	}
+	file := dropInOf(j.Unit)
+	if j.Unit == "" {
+		file = mounts.Resolve(j.File)
+	}
+	dir := path.Dir(file)
+	if !exists(dir) { // a unit's first drop-in makes it
+		dir = path.Dir(dir)
+	}
+	for _, name := range []string{dir, file} {
+		if err := errs.Except(unix.Access(name, unix.W_OK), os.ErrNotExist); err != nil {
+			return &os.PathError{Op: "write", Path: name, Err: err}
+		}
+	}
+	return nil
 }
 
 // Entries returns the cron entries behind the gate in the files of the jobs, as they read now.

@@ -90,6 +90,7 @@ type state struct {
 	search       dataSearch     // which has found sentData
 	ports        []int          // on which the doctor last saw the workload listen
 	isRestoring  bool
+	isRefused    bool      // by the last call of Protect
 	unitsStopped bool      // since the jobs were switched off, or the worker has started
 	unitsRetired bool      // likewise, of those that start the workload itself
 	nextSurvey   time.Time // of a protected workload's jobs

@@ -54,6 +54,9 @@ func (f *findings) addJobs(v survey, atAdoption bool) {
 	attach := func(name string) string { return v.spec.UpdateWith("--job " + workload.ShellWord(name)) }
 	for _, j := range v.follow {
 		f.add(jobsCheck, "", "job %s follows it: %s", j.Name(), j.why)
+		if err := j.CheckGate(); err != nil {
+			f.refuseMove(writeOrLeave(v.spec, j.Name()), "job %s cannot be switched off for a move: %v", j.Name(), err).Check = jobsCheck
+		}
 	}
 	for _, j := range v.stay {
 		fix := "if it is to follow, " + attach(j.Name())

@@ -37,7 +37,7 @@ func (c *Controller) Reconcile(ctx context.Context) (problems []reason.Reason) {
 			if s.failsSince = cmp.Or(s.failsSince, time.Now()); err == nil {
 				s.failsSince = time.Time{}
 			} else if time.Since(s.failsSince) >= reportAfter {
-				problems = append(problems, drift.Unrepaired("the jobs and start files of service "+name, err))
+				problems = append(problems, drift.Unrepaired("the jobs and start files of service "+name, c.withOmittedLocked(s, err)))
 			}
 			problems = append(problems, c.differencesLocked(s)...)
 			if s.saved == nil && !s.isRestoring && c.here.Store.Get(name).State == records.Gone {
