@@ -159,6 +159,7 @@ func TestNoPointHasAJobThatItsHostsBootWouldStart(t *testing.T) {
 	on(t, s.Alpha, readOnly)
 	s.Refuses(t, errs.Refused, []string{"/etc/cron.d/till", "read-only"}, "migrate", "till", "--to", "beta")
 	refusal := s.Refuses(t, errs.Failed, []string{"next boot", "/etc/cron.d/till", "read-only"}, "protect", "till", "--every", "1s")
+	on(t, s.Alpha, "ls /etc/systemd/system/till.service.d/zz-drover-protected.conf") // earlier trees may have points
 	_, advice, _ := strings.Cut(refusal.Complaint, "`")
 	on(t, s.Coordinators[0], strings.TrimRight(advice, "`\n"))
 	newestPoint(t, s, "till")

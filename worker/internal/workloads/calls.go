@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -72,10 +73,7 @@ func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSee
 
 // Pin calls [attached.Controller.Protect] and [services.Controller.Pin].
 func (h *Host) Pin(ctx context.Context, name string) error {
-	if err := h.attached.Protect(ctx, name); err != nil {
-		return err
-	}
-	return h.services.Pin(ctx, name)
+	return cmp.Or(h.attached.Protect(ctx, name), h.services.Pin(ctx, name)) // a refused job leaves no service unpinned
 }
 
 // Unprotected calls [attached.Controller.Unprotect] and [services.Controller.Unpin].

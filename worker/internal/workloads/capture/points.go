@@ -60,10 +60,7 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := ca.Attached.Protect(ctx, name); err != nil {
-		return nil, err
-	}
-	if err := ca.Services.Pin(ctx, name); err != nil {
+	if err := cmp.Or(ca.Attached.Protect(ctx, name), ca.Services.Pin(ctx, name)); err != nil {
 		return nil, err
 	}
 	if err := e.WithLock(ctx, func() (err error) { r, err = ca.refreshLocked(ctx, e); return err }); err != nil {
