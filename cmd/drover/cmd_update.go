@@ -19,13 +19,13 @@ var pageUpdate = page{
 	short: "change a service's address, volumes or other settings",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the service's files, output and restore points.
 
-Of an adopted service only the volumes, --job, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].
+Of an adopted service only the volumes, --job, --accept, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].
 
 A service that drover run has started takes more flags, such as --env, --limit and --restart. It is restarted if it cannot take the change; --dry-run tells.`,
-	more: `--limit, --restart, --publish, --job, --no-find-volumes, --fallback and --reset-connections need no restart. If it then does not start, the old settings run again. A service that has ended stays so.
+	more: `--limit, --restart, --publish, --job, --accept, --no-find-volumes, --fallback and --reset-connections need no restart. If it then does not start, the old settings run again. A service that has ended stays so.
 
 The command prints each difference, and whether it restarted the service. It never prints a value of the environment.`,
-	usual: "address network publish volume remove-volume job fallback dry-run",
+	usual: "address network publish volume remove-volume job accept fallback dry-run",
 	example: `drover update job --fallback cold
 drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
@@ -42,6 +42,7 @@ type specEdit struct {
 	flags                  *pflag.FlagSet
 	command, env, unset    []string
 	volumes, removeVolumes []string
+	revoke                 []string
 	limits                 limitsEdit
 	to                     workload.Spec // the new values of single fields
 	noFind                 bool
@@ -85,7 +86,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "job", "reset-connections", "fallback", "address", "network", "publish", "unpublish"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "job", "accept", "revoke", "reset-connections", "fallback", "address", "network", "publish", "unpublish"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -108,6 +109,8 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.StringArrayVar(&e.volumes, "volume", nil, "volume to add, as HOST:INSIDE[:ro][:shared]; replaces one at the same INSIDE (repeatable)")
 	e.flags.StringArrayVar(&e.removeVolumes, "remove-volume", nil, "volume to remove, by either of its paths; its files stay on the host (repeatable)")
 	e.flags.StringArrayVar(&e.to.Jobs, "job", nil, jobUsage)
+	e.flags.StringArrayVar(&e.to.Accepted, "accept", nil, acceptUsage)
+	e.flags.StringArrayVar(&e.revoke, "revoke", nil, "KIND:THING that is no longer accepted (repeatable)")
 	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the service's directories; =false detects them again")
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
 	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
@@ -151,7 +154,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --job, --address, --network, --publish, --fallback and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --job, --accept, --address, --network, --publish, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {
@@ -176,7 +179,7 @@ func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	if e.flags.Changed("network") && e.to.Network != s.Network { // what it has does not fit the other network
 		s.Network, s.Address, s.Gateway, s.Link = e.to.Network, e.to.Address, "", ""
 	}
-	s = s.Addressed(have)
+	s = s.Addressed(have).WithDecisions(e.to.Accepted, e.revoke)
 	s.Publish = slices.DeleteFunc(slices.Clone(s.Publish), func(p workload.Port) bool {
 		return slices.ContainsFunc(e.unpublish, p.Clashes) || !slices.Contains(e.to.Publish, p) && slices.ContainsFunc(e.to.Publish, p.Clashes)
 	})

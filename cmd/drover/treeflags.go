@@ -15,11 +15,13 @@ type treeFlags struct {
 }
 
 // treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
-var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job", "address", "link", "network", "publish", "fallback"}
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job", "accept", "address", "link", "network", "publish", "fallback"}
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
 
 const jobUsage = "timer, socket or path unit, or cron FILE[#TEXT], that runs only where the service is; JOB:stay leaves one behind (repeatable)"
+
+const acceptUsage = "KIND:THING that a refusal has named, which then refuses no move and no protection (repeatable)"
 
 func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.host, "host", "", "host that runs the service (default: this machine)")
@@ -29,6 +31,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as docker:NAME or podman:NAME")
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the service, as PATH[:shared]; moves with the service unless shared (repeatable)")
 	flags.StringArrayVar(&t.given.Jobs, "job", nil, jobUsage)
+	flags.StringArrayVar(&t.given.Accepted, "accept", nil, acceptUsage)
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the service's directories, start files and jobs; move only those that are named")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)

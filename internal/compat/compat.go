@@ -25,7 +25,7 @@ const (
 	// First is the format of the first release.
 	First = 1
 	// Format is the newest format that this release reads and writes.
-	Format = 9
+	Format = 10
 )
 
 // ErrOlder means that a request needs a field that an older release does not know.

@@ -404,7 +404,7 @@ const (
 
 // Grades refine a verdict. A reader that does not know a grade uses the verdict alone.
 const (
-	// Warning goes with GO: the workload can move, but somebody should know this before it does.
+	// Warning goes with GO. It is only for what harms nobody: no data is lost, outdated or exposed after it.
 	Warning = "warning"
 	// Unfinished goes with NO-GO: the doctor has not checked everything yet, and resumes when asked again.
 	Unfinished = "unfinished"
@@ -433,6 +433,9 @@ type Finding struct {
 	// Strands is true if the finding is about clients on other machines that would no longer reach the workload after a
 	// move. Without the grade Warning, they lose it only if the source is drained.
 	Strands bool `json:"strands,omitempty" since:"7"`
+	// Decision is set if an operator may overrule this refusal. It has the form KIND:THING, and names the one thing that
+	// `drover update --accept` then records. See Decide.
+	Decision string `json:"decision,omitempty" since:"10"`
 }
 
 // Shown returns the verdict to display: "WARNING" for a finding with the grade Warning, and otherwise f.Verdict.

@@ -77,7 +77,7 @@ func (p *Projects) pack(ctx context.Context, w record.Workload) error {
 		return errs.New(errs.KindOf(err), "%w", err).WithNext("try again")
 	}
 	p.Fleet.Drop(w.Owner, w.Name)
-	if w.Protection == nil && len(w.Points.All())+len(w.Spec.Jobs)+len(w.Spec.Shared()) == 0 {
+	if w.Protection == nil && len(w.Points.All())+len(w.Spec.Jobs)+len(w.Spec.Accepted)+len(w.Spec.Shared()) == 0 {
 		return p.Node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
 	}
 	return p.markCarried(ctx, w, w.Owner)

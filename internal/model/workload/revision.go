@@ -7,6 +7,7 @@ func (s Spec) WithSettingsOf(o Spec) Spec {
 		return s
 	}
 	s.Revision, s.Restart, s.Limits, s.FindVolumes, s.Jobs = o.Revision, o.Restart, o.Limits, o.FindVolumes, o.Jobs
+	s.Accepted = o.Accepted
 	if s.ResetConnections, s.Fallback = o.ResetConnections, o.Fallback; s.Network != "" {
 		s.Publish = o.Publish
 	}

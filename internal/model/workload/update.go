@@ -59,5 +59,8 @@ func (s Spec) Equal(o Spec) bool {
 	if s.Revision = o.Revision; slices.Equal(s.Jobs, o.Jobs) {
 		s.Jobs = o.Jobs
 	}
+	if slices.Equal(s.Accepted, o.Accepted) {
+		s.Accepted = o.Accepted
+	}
 	return reflect.DeepEqual(s, o)
 }

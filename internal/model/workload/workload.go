@@ -58,6 +58,9 @@ type Spec struct {
 	// finds. An entry that ends in JobStays keeps a job from following.
 	Jobs []string `json:"jobs,omitempty" since:"9,needed"`
 
+	// Accepted lists the operator's decisions, each about one finding that would otherwise refuse a move or a protection.
+	Accepted []string `json:"accepted,omitempty" since:"10,needed"`
+
 	// ResetConnections lets every move reset the connections that cannot move with the tree.
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
 	// Fallback says what a drain does if the workload cannot move live.
@@ -318,7 +321,7 @@ func (s Spec) ValidateStored() error {
 	if err := s.checkOwnDirs(); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkLimits(), s.checkRestart(), s.checkFallback(), s.checkJobs()); err != nil {
+	if err := cmp.Or(s.checkLimits(), s.checkRestart(), s.checkFallback(), s.checkJobs(), s.checkDecisions()); err != nil {
 		return err
 	}
 	for _, e := range s.Env {

@@ -106,7 +106,7 @@ func written(t *testing.T, at int) map[string][]int {
 			data = name
 		}
 		number := strings.TrimSpace(cells[4])
-		if number == "no release" || number == releases.Current || slices.Contains(unstored, data) {
+		if number == "no release" || number >= releases.Current || slices.Contains(unstored, data) {
 			continue
 		}
 		came := numbered(number)

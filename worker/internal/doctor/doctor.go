@@ -89,7 +89,8 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	machine.CheckPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
 	inv := in.tree.Inventory()
 	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
-	inv.ColdFindings = d.coldFindings(ctx, w, here, facts.Name)
+	inv.Findings = workerapi.Decide(inv.Findings, w.Spec)
+	inv.ColdFindings = workerapi.Decide(d.coldFindings(ctx, w, here, facts.Name), w.Spec)
 	return inv, nil
 }
 
@@ -115,7 +116,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		return nil, errs.Wrap(err, "look whether %s can take service %s", facts.Name, inv.Workload)
 	}
 	found, err := d.checkTarget(ctx, inv, dst)
-	return append(found, attached...), err
+	return workerapi.Decide(append(found, attached...), inv.Spec), err
 }
 
 // host returns this host's workloads and the facts about the host itself.

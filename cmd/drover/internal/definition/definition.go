@@ -36,11 +36,13 @@ type Workload struct {
 	// Host is where it is created. It does not move a workload that exists.
 	Host string
 	// HasEnv says that the file gives the environment: Spec.Env, and the present values of KeepEnv.
-	HasEnv     bool
-	KeepEnv    []string
-	Labels     labels.Set
-	Group      *string
-	Protection *api.Protection
+	HasEnv  bool
+	KeepEnv []string
+	// HasAccepted says that the file gives Spec.Accepted. Otherwise the decisions that the cluster has stay.
+	HasAccepted bool
+	Labels      labels.Set
+	Group       *string
+	Protection  *api.Protection
 }
 
 // defaults returns the spec that drover run or drover adopt starts from.

@@ -147,6 +147,9 @@ func (p *planner) workload(w Workload) Step {
 	if want.Env, missing = w.envFor(have.Spec.Env); len(missing) > 0 {
 		p.refuse(w, errs.New(errs.Invalid, "%s has no value to keep for %s", want.Name, errs.List(missing)).WithNext("give the values with env or env_file"))
 	}
+	if !w.HasAccepted {
+		want.Accepted = have.Spec.Accepted
+	}
 	if !exists {
 		return p.create(w, want)
 	}

@@ -40,6 +40,9 @@ func StartLine(s workload.Spec, host string) string {
 		for _, job := range s.Jobs {
 			add("job", job)
 		}
+		for _, decision := range s.Accepted {
+			add("accept", decision)
+		}
 		add("unit", s.Find.Unit)
 		add("cgroup", s.Find.Cgroup)
 		add("container", s.Find.Container)

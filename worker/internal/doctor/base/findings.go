@@ -40,7 +40,13 @@ func (f *Findings) Refuse(check, fix, format string, args ...any) {
 	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
 }
 
-// Warn adds a warning, which does not prevent the move.
+// Undecided adds a NO-GO that the operator can overrule by recording decision, which has the form KIND:THING.
+func (f *Findings) Undecided(check, decision, fix, format string, args ...any) {
+	f.Refuse(check, fix, format, args...)
+	f.List[len(f.List)-1].Decision = decision
+}
+
+// Warn adds a warning, which does not prevent the move. Drains run unattended, so it is only for what harms nobody.
 func (f *Findings) Warn(check, fix, format string, args ...any) {
 	f.List = append(f.List, workerapi.Finding{
 		Check: check, Host: f.Host, Verdict: workerapi.Go, Grade: workerapi.Warning, Mend: fix, Detail: fmt.Sprintf(format, args...),
