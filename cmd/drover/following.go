@@ -15,6 +15,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // follow shows a migration until its end and returns how it ended, as an error if it did not succeed.
@@ -151,8 +152,13 @@ func (f *following) end(ctx context.Context) error {
 	return cmp.Or(outcome(f.last), f.awaitSetMembers(ctx, f.last.With))
 }
 
-// outcome returns nil if the migration moved its workload, and an error otherwise.
+// outcome returns nil if the migration moved its workload unharmed, and an error otherwise.
 func outcome(m api.Migration) error {
+	for _, why := range m.Reasons {
+		if why.Code == reason.HoldBroken && m.Verdict != migration.Abort {
+			return errs.New(errs.Failed, "%s", why.Text).WithNext("%s", why.Command)
+		}
+	}
 	if m.Phase != migration.RolledBack {
 		return nil
 	}
@@ -168,11 +174,7 @@ func outcome(m api.Migration) error {
 		}
 		next = m.Workload + " is on " + m.Source + state + "; drover show " + string(m.ID) + " tells the whole story"
 	}
-	reason := m.Reason
-	if reason == "" {
-		reason = "no reason was recorded"
-	}
-	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, reason).WithNext("%s", next)
+	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, cmp.Or(m.Reason, "no reason was recorded")).WithNext("%s", next)
 }
 
 // event is something a watcher has seen: a value, or a note about the watching itself.

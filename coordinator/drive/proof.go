@@ -3,6 +3,7 @@ package drive
 import (
 	"time"
 
+	"drover/coordinator/evidence"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -13,6 +14,9 @@ import (
 // hopeless returns why an undecided migration cannot continue, or the zero Reason if it can.
 func (v *View) hopeless() reason.Reason {
 	m := v.Migration
+	if found := v.Source.Session.HoldBroken; !found.IsZero() { // the tree may have changed since its dump
+		return evidence.WhyHoldBroken(m, found)
+	}
 	if !v.Now.Before(m.Deadline) {
 		return reason.New(reason.DeadlinePassed, "the deadline passed while it was %s", m.Phase).WithCommand("give it more time with --deadline, or less to move")
 	}

@@ -109,6 +109,10 @@ func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState,
 // Hear records a host's report on its session. A stale report does not change the step.
 func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	s.Lost, s.Trouble, s.Absent, s.Seen = time.Time{}, nil, false, now
+	if st.HoldBroken.IsZero() { // no report takes that back
+		st.HoldBroken = s.Session.HoldBroken
+	}
+	s.Session.HoldBroken = st.HoldBroken
 	if s.Known && s.precedes(st.Step, s.Session.Step) {
 		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. A target of an
 		// earlier release may report held after failed. Take only the verdict and the proof of death from such a report.

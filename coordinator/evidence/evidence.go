@@ -162,6 +162,9 @@ func (c *inquiry) source() {
 			c.EndedBy = a.Heard
 		}
 	}
+	if found := HoldBroken(c.m); !found.IsZero() {
+		c.wrong("%s; that host found it so at %s (its clock)", WhyHoldBroken(c.m, found).Text, at(found))
+	}
 	commit, committed := c.entry(migration.Committed)
 	switch {
 	case !frozen:

@@ -52,6 +52,17 @@ func has(lines []string, part string) bool {
 	return slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, part) })
 }
 
+func TestAMoveWhoseSourceWasThawedIsNotProven(t *testing.T) {
+	inProbation, atTheEnd := moved(), moved()
+	inProbation.Passed.Answers[0].HoldBroken = clock(6)
+	atTheEnd.Transitions[len(atTheEnd.Transitions)-1].Answers[0].HoldBroken = clock(8)
+	for _, m := range []record.Migration{inProbation, atTheEnd} {
+		if e := Of(m); e.Complete() || !has(e.Wrong, "two copies may have run") {
+			t.Errorf("wrong: %q", e.Wrong)
+		}
+	}
+}
+
 func TestAMoveThatSucceededIsWhollyKnown(t *testing.T) {
 	e := Of(moved())
 	if !e.Complete() {

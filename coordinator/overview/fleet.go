@@ -69,6 +69,9 @@ func New(s Source) *Fleet {
 	return f
 }
 
+// brokenHoldLasts is how long after its end a migration whose hold was broken remains a problem.
+const brokenHoldLasts = 24 * time.Hour
+
 func (f *Fleet) addMoves(s Source) {
 	var pauses []time.Duration
 	f.moves = make([]api.MoveRow, 0, len(s.Record.Migrations))
@@ -82,7 +85,8 @@ func (f *Fleet) addMoves(s Source) {
 			pauses = append(pauses, m.Blackout)
 		}
 		for _, p := range problems(api.KindMigration, string(m.ID), m.Reasons, s.Now) {
-			if p.Waits() { // the reason for a verdict is history
+			recent := row.Ended.IsZero() || s.Now.Sub(row.Ended) < brokenHoldLasts
+			if p.Waits() || p.Code == reason.HoldBroken && recent { // any other reason for a verdict is history
 				f.Problems = append(f.Problems, p)
 			}
 		}

@@ -68,6 +68,22 @@ func source(codes map[string]string) Source {
 	}
 }
 
+func TestABrokenHoldIsAnErrorForADay(t *testing.T) {
+	for age, want := range map[time.Duration]api.Severity{time.Hour: api.HealthError, 25 * time.Hour: api.HealthOK} {
+		s := source(nil)
+		s.Record.Migrations["m"] = record.Migration{}
+		s.Migration = func(record.Migration) api.Migration {
+			return api.Migration{
+				ID: "m", Phase: migration.Done, Transitions: []api.Transition{{Time: noon.Add(-age)}},
+				Reasons: []reason.Reason{{Code: reason.HoldBroken}},
+			}
+		}
+		if got := New(s).Health(api.ClusterStatus{}, nil).Status; got != want {
+			t.Errorf("after %s health is %s", age, got)
+		}
+	}
+}
+
 func TestAQueryChoosesRowsWithTheWorstFirst(t *testing.T) {
 	f := New(source(map[string]string{"w1": reason.WorkloadExited, "w2": reason.PointsLate, "w4": reason.WorkloadLost}))
 	for q, want := range map[api.OverviewQuery]string{

@@ -26,6 +26,7 @@ var severities = map[string]struct {
 	reason.WorkloadFenced:   {is: api.HealthError},
 	reason.HostSilent:       {is: api.HealthError}, // see hostProblems
 	reason.HostDoubled:      {is: api.HealthError},
+	reason.HoldBroken:       {is: api.HealthError},
 	reason.RecordBehind:     {is: api.HealthError},
 	reason.NoMajority:       {is: api.HealthError},
 	reason.WaitsForLeader:   {is: api.HealthError},

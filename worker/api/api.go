@@ -274,6 +274,8 @@ type SessionState struct {
 	// SendsNoMore is true on a source whose worker restarted while the tree was held. The target will receive nothing
 	// more.
 	SendsNoMore bool `json:"sends_no_more,omitempty"`
+	// HoldBroken is when a source found its held tree thawed without a verdict, and froze it again. It is zero otherwise.
+	HoldBroken time.Time `json:"hold_broken,omitzero" since:"10"`
 	// ReleasedAt is when a target's tree could run its first instruction, by the target's clock; zero after a restart
 	// of its worker.
 	ReleasedAt time.Time `json:"released_at,omitzero"`

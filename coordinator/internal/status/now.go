@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -113,6 +114,7 @@ func (v *Status) MigrationNow(m record.Migration) api.Migration {
 		ID: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Epoch: m.Epoch, Phase: m.Phase, Verdict: m.Verdict(),
 		Reason: reason, Next: next, Options: m.Options, Plan: m.Plan, By: m.By, Blackout: m.Blackout, Pause: m.Pause,
 		Downtime: api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout), Transitions: m.Transitions, Progress: live.Source.Progress, Filling: live.Target.Filling, Findings: m.Findings,
-		Reasons: append(migrationReasons(m, live.Waits), slowReasons(m, live.Source.Progress)...), Copied: m.Copied, With: m.With,
+		Reasons: slices.Concat(migrationReasons(m, live.Waits), holdReasons(m, live.Source), slowReasons(m, live.Source.Progress)),
+		Copied:  m.Copied, With: m.With,
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/evidence"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
@@ -169,6 +170,16 @@ func (v *Status) FailedDrills() map[string]reason.Reason {
 		}
 	}
 	return failed
+}
+
+// holdReasons says that a migration's hold was broken, unless that is already the reason for its verdict. source is that
+// host's latest report, which the record gets only with the next entry.
+func holdReasons(m record.Migration, source workerapi.SessionState) []reason.Reason {
+	found := cmp.Or(evidence.HoldBroken(m), source.HoldBroken)
+	if found.IsZero() || m.Code == reason.HoldBroken {
+		return nil
+	}
+	return []reason.Reason{evidence.WhyHoldBroken(m, found)}
 }
 
 // slowReasons says what slows a migration or its workload down, and why its blackout was too long.

@@ -25,7 +25,8 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 			return workerapi.SessionState{}, err
 		}
 		defer lift()
-		a.guard.Pause(req.Spec.Name)
+		resume := a.guard.Suspend(req.Spec.Name)
+		defer resume()
 	}
 	return a.Registry.Open(ctx, req)
 }

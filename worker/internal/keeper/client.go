@@ -16,6 +16,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
+	"drover/internal/model/migration"
 )
 
 // Client is the worker's handle on one keeper, and an engine.Engine whose CRIU runs in that keeper. Each call opens a
@@ -24,6 +25,8 @@ type Client struct {
 	Dir Dir
 	// FailedLog is where CRIU's log of the last failed dump or restore is kept, or "". Its directory holds only such logs.
 	FailedLog string
+	// Move is the migration for whose source the client acts, or "". Only such a client can end that migration's dump.
+	Move migration.ID
 }
 
 // answerTime is how long a keeper may take to report the result of a cancelled call.
@@ -119,7 +122,11 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	if err != nil {
 		return err
 	}
-	if err := send(conn, request{Op: op, Body: b}, files...); err != nil {
+	r, err := compat.At(request{Op: op, Body: b, Move: c.Move}, format)
+	if err != nil {
+		return err
+	}
+	if err := send(conn, r, files...); err != nil {
 		return errs.New(errs.Unavailable, "ask the keeper to %s: %w", op, err)
 	}
 	// Cancel with a message instead of disconnecting, so that the keeper still reports the result.

@@ -77,6 +77,9 @@ func (c *Client) Kill(ctx context.Context, t engine.Tree) error {
 
 // Continue implements engine.Engine in the keeper.
 func (c *Client) Continue(ctx context.Context, t engine.Tree, keepStopped []int) error {
+	if err := c.checkHolder(); err != nil {
+		return err
+	}
 	return c.call(ctx, opContinue, treeBody{Tree: t, KeepStopped: keepStopped}, nil, nil)
 }
 
@@ -99,10 +102,33 @@ func (c *Client) HoldOf(ctx context.Context, restore bool) (engine.Hold, error) 
 	return newHold(c, h), nil
 }
 
+// held describes the keeper's hold, and fails if it is another's. A holder is noted before its dump begins, so checking
+// after the call cannot miss the holder of the hold that the call has found.
 func (c *Client) held(ctx context.Context) (holdAnswer, error) {
 	var h holdAnswer
-	err := c.call(ctx, opHold, nil, nil, &h)
-	return h, err
+	if err := c.call(ctx, opHold, nil, nil, &h); err != nil {
+		return h, err
+	}
+	return h, c.checkHolder()
+}
+
+// AbortDead aborts the hold that remains of a tree without processes, whoever holds it. The hold of a living tree is
+// aborted only for its holder.
+func (c *Client) AbortDead(ctx context.Context) error {
+	as := *c
+	var config Config
+	err := readJSON(c.Dir.config(), &config)
+	if err == nil && cgroup.Group(config.Cgroup).Empty() {
+		as.Move, err = c.Holder()
+	}
+	if err != nil {
+		return err
+	}
+	hold, err := as.Hold(ctx)
+	if err != nil || hold == nil {
+		return err
+	}
+	return hold.Abort(ctx)
 }
 
 // Forget discards an ended hold, if there is one, and the note of its dump.

@@ -66,7 +66,7 @@ func (k *keeper) freeze(cl *call, r request) (any, error) {
 	if err := cgroup.Group(b.Tree.Cgroup).Freeze(ctx); err != nil {
 		return nil, errors.Join(err, h.Abort(ctx))
 	}
-	said, err := k.registerHold(cl, opDump, h)
+	said, err := k.registerHold(cl, opDump, r.Move, h)
 	if err == nil {
 		k.abortOnWorkerExit(cl, h)
 	}

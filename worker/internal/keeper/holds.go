@@ -10,6 +10,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
+	"drover/internal/model/migration"
 	"drover/internal/wait"
 )
 
@@ -80,7 +81,7 @@ func (k *keeper) mayHoldLocked() error {
 // registerHold stores a new hold for cl's worker, and starts watching a restored tree. If the worker has cancelled or
 // disconnected, nobody knows of the hold, so it is aborted instead: a dumped tree resumes, and a restored copy is
 // removed. If that abort fails, the hold is stored after all.
-func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error) {
+func (k *keeper) registerHold(cl *call, kind string, holder migration.ID, h engine.Hold) (any, error) {
 	if cl.unwanted() {
 		err := h.Abort(context.WithoutCancel(cl.ctx))
 		k.log.Warn("the worker no longer waits for the hold; aborting it", "by", kind, "pid", h.Pid(), "error", err)
@@ -91,7 +92,7 @@ func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.id = uint64(time.Now().UnixNano()) // unique across successive keepers
-	k.hold, k.kind, k.ended = h, kind, make(chan struct{})
+	k.hold, k.kind, k.holder, k.ended = h, kind, holder, make(chan struct{})
 	if kind == opRestore {
 		if err := k.tree.watch(h.Pid(), 0); err != nil {
 			k.log.Error("the restored tree cannot be watched", "pid", h.Pid(), "error", err)
@@ -173,10 +174,13 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 		return nil, err
 	}
 	k.mu.Lock()
-	h, id, ended := k.hold, k.id, k.ended
+	h, id, holder, ended := k.hold, k.id, k.holder, k.ended
 	k.mu.Unlock()
 	if h == nil || id != b.ID {
 		return nil, errs.New(errs.NotFound, "the keeper of %s has no hold of number %d: %w", k.config.Workload, b.ID, engine.ErrLost)
+	}
+	if err := mayEnd(holder, r.Move); err != nil {
+		return nil, err
 	}
 	// A verdict that reached the keeper is carried out even if the worker cancels or dies.
 	ctx := context.WithoutCancel(cl.ctx)
@@ -209,7 +213,7 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.id == id {
-			k.hold = nil
+			k.hold, k.holder = nil, ""
 		}
 		return nil, nil
 	}

@@ -50,6 +50,9 @@ func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := k.checkHolder(r); err != nil {
+			return nil, err
+		}
 		return nil, k.engine.Continue(cl.ctx, b.Tree, b.KeepStopped)
 	case opHold, opCommit, opAbort, opAwaitLost, opForget:
 		return k.doHold(cl, r)
@@ -133,7 +136,7 @@ func (k *keeper) dump(cl *call, r request, files []*os.File) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	said, err := k.registerHold(cl, opDump, h)
+	said, err := k.registerHold(cl, opDump, r.Move, h)
 	if err == nil && req.FinalState == migration.Running {
 		k.abortOnWorkerExit(cl, h)
 	}
@@ -174,7 +177,7 @@ func (k *keeper) restore(cl *call, r request, files []*os.File) (any, error) {
 	if err != nil {
 		return nil, errors.Join(err, h.Abort(cl.ctx))
 	}
-	return k.registerHold(cl, opRestore, sweeping)
+	return k.registerHold(cl, opRestore, "", sweeping)
 }
 
 func imagesAndPages(files []*os.File, pages bool) (images, socket *os.File, err error) {

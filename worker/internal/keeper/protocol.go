@@ -66,6 +66,7 @@ type greeting struct {
 type request struct {
 	Op   string          `json:"op"`
 	Body json.RawMessage `json:"body,omitempty"`
+	Move migration.ID    `json:"move,omitempty" since:"10"` // Client.Move
 }
 
 // answer ends a call or, with Asks, calls back: before or at a dump's freeze, or when a restore is ready.

@@ -13,6 +13,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
+	"drover/internal/model/migration"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -34,6 +35,8 @@ type keeper struct {
 	id    uint64        // the hold's unique id
 	kind  string        // opDump or opRestore
 	ended chan struct{}
+	// holder is the move that has made the hold, or "".
+	holder migration.ID
 }
 
 // serve answers calls until it is told to quit.

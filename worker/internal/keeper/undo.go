@@ -2,7 +2,6 @@ package keeper
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,17 +17,30 @@ import (
 // worker must, and it needs the lock's name from CRIU's log. So the worker notes the image directory before each dump,
 // and removes the note when the hold is forgotten.
 
-// noteDump records the image directory of a dump that is about to start.
+// noteDump records the holder and the image directory of a dump that is about to start.
 func (c *Client) noteDump(images string) error {
+	if err := c.forgetDump(); err != nil {
+		return err
+	}
+	if err := c.noteHolder(); err != nil {
+		return err
+	}
 	images, err := filepath.Abs(images)
 	if err == nil {
-		err = errors.Join(c.forgetDump(), os.Symlink(images, c.Dir.dump()))
+		err = os.Symlink(images, c.Dir.dump())
 	}
 	return errs.WrapAs(errs.Failed, err, "record the path of the dump's images")
 }
 
+// forgetDump removes what noteDump has recorded, unless another holds that dump.
 func (c *Client) forgetDump() error {
+	if err := c.checkHolder(); err != nil {
+		return err
+	}
 	err := errs.Except(os.Remove(c.Dir.dump()), fs.ErrNotExist)
+	if err == nil {
+		err = errs.Except(os.Remove(c.Dir.holder()), fs.ErrNotExist)
+	}
 	return errs.WrapAs(errs.Failed, err, "remove the recorded path of the dump's images")
 }
 
@@ -62,7 +74,7 @@ const workEnds = 2 * time.Second
 
 // Undo resumes a tree after a dump, whatever state that left it in. It aborts the hold, even one that the worker never
 // learned of. Then it takes sockets out of repair mode, removes the network lock and thaws the cgroup, in that order. A
-// normally running tree is not affected.
+// normally running tree is not affected. It refuses the dump of a move other than the client's.
 //
 // If a dump is still running after workEnds, Undo fails without a change and can be retried. It works without a keeper,
 // but a living keeper must answer.
@@ -81,6 +93,9 @@ func (c *Client) Undo(ctx context.Context, t engine.Tree) error {
 
 // undo reverts a dump without the help of the keeper or CRIU.
 func (c *Client) undo(ctx context.Context, t engine.Tree) error {
+	if err := c.checkHolder(); err != nil {
+		return err
+	}
 	if images := c.Images(); images != "" {
 		if err := criu.New(criu.Config{Injector: StartInjector}).Undo(t, images); err != nil {
 			return err

@@ -175,6 +175,8 @@ func (a foreignSource) ShutInSet(inflight.Bridged) tree.Gate { return a.Shut() }
 
 func (foreignSource) HoldChecks(context.Context) {}
 
+func (foreignSource) Refreeze(context.Context) (bool, error) { return false, nil }
+
 func (a foreignSource) Container() tree.SourceContainer {
 	impl, _ := a.SourceTree.(SourceContainer)
 	return impl

@@ -42,9 +42,9 @@ func (c *coldSource) giveBack(ctx context.Context, epoch migration.Epoch) error 
 
 // A cold move has no hold to recover, no pages to cache, and no deadline once its program is stopping.
 
-func (*coldSource) recovered()         {}
-func (*coldSource) committed()         {}
-func (*coldSource) explainLate() error { return errLate }
+func (*coldSource) recovered(context.Context, *rules.Past) {}
+func (*coldSource) committed()                             {}
+func (*coldSource) explainLate() error                     { return errLate }
 
 func (c *coldSource) do(ctx context.Context, op rules.Op) error {
 	switch op {

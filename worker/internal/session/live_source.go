@@ -27,6 +27,8 @@ type liveSource struct {
 	hold    engine.Hold   // keeps the dumped tree frozen; nil while the tree runs
 	caching *caching      // set at COMMIT; nil if nothing is cached
 
+	stopWatch func() // ends watchHold; nil while the hold is not watched
+
 	// connect sets these. They stay nil in a session that was recovered after a restart.
 	memory  *memorySender
 	precopy *precopy
@@ -39,7 +41,13 @@ func (l *liveSource) acquire(ctx context.Context) (tree.SourceTree, error) {
 	return s.host.cfg.Trees.Acquire(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 }
 
-func (l *liveSource) recovered() { l.hold = l.src.tree.Process().Hold() }
+func (l *liveSource) recovered(ctx context.Context, p *rules.Past) {
+	l.hold = l.src.tree.Process().Hold()
+	if p.StaysFrozen() {
+		l.checkHold(ctx)
+		l.watchHold()
+	}
+}
 
 func (l *liveSource) giveBack(ctx context.Context, epoch migration.Epoch) error {
 	return l.src.tree.Return(ctx, epoch)
@@ -93,10 +101,12 @@ func (l *liveSource) do(ctx context.Context, op rules.Op) (err error) {
 		l.stopCopying()
 		return nil
 	case rules.AnswerNo:
+		l.endWatch(ctx)
 		if l.src.takeBack(); l.hold != nil {
 			err = l.hold.Abort(ctx)
 		}
 	case rules.EndTree:
+		l.endWatch(ctx)
 		l.src.resetConnections() // the worker may have died at COMMIT
 		err = engine.ErrLost     // the keeper lost the hold; the frozen cgroup still holds the tree
 		if l.hold != nil {
@@ -173,6 +183,7 @@ func (l *liveSource) dumpAndHold(ctx context.Context) error {
 	if began := time.Now().Add(-f); f > 0 && (reported.IsZero() || began.Before(reported)) {
 		l.src.setFrozen(began)
 	}
+	l.watchHold()
 	return nil
 }
 

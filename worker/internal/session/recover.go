@@ -198,7 +198,7 @@ func (s *session) why(w rules.Why) *errs.Error {
 func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p *rules.Past, program rules.Program) {
 	src := newSource(s)
 	src.tree = sourceTree
-	src.strategy.recovered()
+	src.strategy.recovered(ctx, p)
 	if now := s.snapshot(); now.Holds && now.FrozenAt.IsZero() {
 		src.setFrozen(time.Now())
 	}

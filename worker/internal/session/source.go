@@ -48,7 +48,7 @@ type sourceStrategy interface {
 	// acquire takes the tree from its host for this migration.
 	acquire(ctx context.Context) (tree.SourceTree, error)
 	// recovered is called in place of acquire when a restarted worker has found the tree.
-	recovered()
+	recovered(ctx context.Context, p *rules.Past)
 	// connect prepares for copying. It calls source.openStream.
 	connect(ctx context.Context) error
 	// dryRun makes real rounds and publishes a forecast from them. The tree keeps running.

@@ -48,6 +48,8 @@ type SourceProcess interface {
 	// Freeze writes 1 to the tree's cgroup.freeze and waits until it is frozen; Thaw is the opposite. Idempotent.
 	Freeze(ctx context.Context) error
 	Thaw(ctx context.Context) error
+	// Refreeze freezes a held tree again if somebody has thawed it, and reports whether that was so. It is cheap otherwise.
+	Refreeze(ctx context.Context) (thawed bool, err error)
 	// Throttle prepares to limit the running tree's CPU time; see cgroup.NewThrottle. Unthrottle removes a throttle
 	// that a dead worker left behind, but does not thaw the tree: Thaw does.
 	Throttle() (Throttle, error)

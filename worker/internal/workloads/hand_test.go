@@ -184,6 +184,10 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		}
 	case "hold":
 		err = h.holdSource(ctx, s)
+	case "hold-during-point":
+		err = h.holdDuringPoint(ctx, s)
+	case "undo-as-checkpoint":
+		err = h.undoAsCheckpoint(ctx, s)
 	case "commit", "abort":
 		err = h.decideSource(ctx, s)
 	case "recover":

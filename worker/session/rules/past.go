@@ -32,7 +32,8 @@ type Ruling struct {
 
 // Frozen is the journal data for a frozen source tree.
 type Frozen struct {
-	At time.Time `json:"at"`
+	At     time.Time `json:"at"`
+	Broken time.Time `json:"broken,omitzero"` // workerapi.SessionState.HoldBroken
 }
 
 // Held is the journal data for a held target tree.
@@ -88,6 +89,7 @@ type Past struct {
 	Ruling    Ruling
 	ruled     bool // the verdict had been acted on
 	committed bool // a Commit was recorded, even if a Reclaim followed
+	ending    bool // a confirmation had arrived
 	confirmed bool
 	serves    bool // clients may have reached the program of a cold move
 }
@@ -101,6 +103,11 @@ func (p Past) Over() workerapi.Step {
 		return workerapi.StepUndone
 	}
 	return ""
+}
+
+// StaysFrozen reports whether a source has frozen its tree, and has had no order that ends its hold.
+func (p Past) StaysFrozen() bool {
+	return p.Frozen != nil && !p.ending && (p.Ruling.Verdict == migration.Undecided || p.Ruling.Verdict == migration.Commit)
 }
 
 // Replay returns each session's history, in the order in which they were opened.
@@ -143,7 +150,9 @@ func (p *Past) add(r journal.Record) error {
 	case r.Step == stepFreeze && !r.Done:
 		p.freezing = true
 	case r.Step == stepFreeze:
-		p.Frozen = &Frozen{}
+		if p.Frozen == nil { // else it adds to the earlier record
+			p.Frozen = &Frozen{}
+		}
 		return json.Unmarshal(r.Data, p.Frozen)
 	case r.Step == stepThaw:
 		p.freezing, p.Frozen = false, nil
@@ -159,6 +168,7 @@ func (p *Past) add(r journal.Record) error {
 		p.committed = p.committed || p.Ruling.Verdict == migration.Commit
 		return err
 	case r.Step == stepConfirm && !r.Done:
+		p.ending = true
 	case r.Step == stepConfirm:
 		p.confirmed = true
 	default:

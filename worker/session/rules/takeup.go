@@ -40,7 +40,7 @@ func TakeUp(p *Past, f Found) TakenUp {
 	s.Verdict, s.Ruled, s.Ran = p.Ruling.Verdict, p.ruled, p.committed // Commit is journaled before the release
 	s.Holds = f.Hold
 	if p.Frozen != nil {
-		s.FrozenAt = p.Frozen.At
+		s.FrozenAt, s.HoldBroken = p.Frozen.At, p.Frozen.Broken
 	}
 	over := p.Over()
 	switch {

@@ -99,6 +99,9 @@ func (h *Host) LoseHold(workload string) {
 	}
 }
 
+// Thaw lets a workload's frozen tree run, as a person can through its cgroup.
+func (h *Host) Thaw(workload string) { h.place(workload).copy().set(Running) }
+
 // LoseKeeper kills a workload's keeper. Its hold is lost, and the tree is not affected.
 func (h *Host) LoseKeeper(workload string) {
 	h.LoseHold(workload)
@@ -279,6 +282,20 @@ func (l sourceTree) Freeze(context.Context) error {
 		c.set(Frozen)
 	}
 	return nil
+}
+
+func (l sourceTree) Refreeze(context.Context) (thawed bool, err error) {
+	c := l.copy()
+	if c == nil {
+		return false, nil
+	}
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	if c.state != Running {
+		return false, nil
+	}
+	c.enter(Frozen)
+	return true, nil
 }
 
 func (l sourceTree) Thaw(context.Context) error {

@@ -73,6 +73,10 @@ type Guard struct {
 
 	mu  sync.Mutex
 	all map[string]*guarded
+	// running also has the workloads whose order has ended, until they have detached from their trees.
+	running map[*guarded]bool
+	// suspended counts, by workload, the calls of Suspend that have not been resumed.
+	suspended map[string]int
 }
 
 // guarded is one workload that is protected.
@@ -103,12 +107,12 @@ type guarded struct {
 	resting map[string]time.Time
 }
 
-// restAfterPause is how long no point starts after Pause. By then the workload's state shows the migration.
+// restAfterPause is the least time for which no point starts after Suspend. A point would fail during the migration.
 const restAfterPause = 5 * time.Second
 
 // NewGuard makes a guard that protects nothing yet.
 func NewGuard(cfg GuardConfig) *Guard {
-	g := &Guard{cfg: cfg, all: map[string]*guarded{}, numbers: numbers{path: cfg.Numbers}}
+	g := &Guard{cfg: cfg, all: map[string]*guarded{}, running: map[*guarded]bool{}, suspended: map[string]int{}, numbers: numbers{path: cfg.Numbers}}
 	g.ctx, g.end = context.WithCancel(context.Background())
 	return g
 }
@@ -130,10 +134,13 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if w == nil {
 		w = &guarded{name: name, ended: make(chan struct{}), changed: make(chan struct{}, 1), exited: make(chan struct{}, 1)}
 		w.ctx, w.end = context.WithCancel(g.ctx)
-		g.all[name] = w
+		g.all[name], g.running[w] = w, true
 		g.tasks.Go(func() {
 			defer close(w.ended)
 			g.run(w)
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			delete(g.running, w)
 		})
 	}
 	if order.Hold != 0 && order.Hold < w.order.Hold || order.Order != 0 && order.Order < w.order.Order && order.Epoch <= w.order.Epoch {
@@ -224,23 +231,41 @@ func (g *Guard) dismissLocked(w *guarded) {
 	w.end()
 }
 
-// Pause cancels the current point and detaches from a tree that is about to move. Points resume if it runs here again.
-func (g *Guard) Pause(name string) {
+// Suspend cancels the current point and detaches from a tree that is about to move. Until resume is called no point of
+// the workload begins, even under an order that has yet to arrive. Call resume when the migration has the tree, which
+// then refuses points itself.
+func (g *Guard) Suspend(name string) (resume func()) {
+	var attached []*guarded
 	g.mu.Lock()
-	w := g.all[name]
-	if w != nil {
+	g.suspended[name]++
+	for w := range g.running {
+		if w.name != name {
+			continue
+		}
+		attached = append(attached, w)
 		w.rests = time.Now().Add(restAfterPause)
 		if w.cut != nil {
 			w.cut()
 		}
 	}
 	g.mu.Unlock()
-	if w != nil {
+	for _, w := range attached {
 		w.hands.Lock()
-		defer w.hands.Unlock()
 		w.letGo()
+		w.hands.Unlock()
+	}
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.suspended[name]--
+		if g.suspended[name] == 0 {
+			delete(g.suspended, name)
+		}
 	}
 }
+
+// Pause is Suspend for a few seconds. It is a released name.
+func (g *Guard) Pause(name string) { g.Suspend(name)() }
 
 // Status returns the status of a workload's points, or nil if none are taken.
 func (g *Guard) Status(name string) *workload.Points {

@@ -45,6 +45,9 @@ func (g *Guard) run(w *guarded) {
 func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	begun := time.Now()
 	g.mu.Lock()
+	if g.suspended[w.name] > 0 && !w.rests.After(begun) {
+		w.rests = begun.Add(restAfterPause)
+	}
 	if w.rests.After(begun) {
 		defer g.mu.Unlock()
 		with.Fail(errMoved)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"drover/internal/errs"
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/keeper"
@@ -24,6 +25,13 @@ func (h *Host) KeeperDir(name string) keeper.Dir {
 // Keeper returns a client for a workload's keeper, which may not be running.
 func (h *Host) Keeper(name string) *keeper.Client {
 	return &keeper.Client{Dir: h.KeeperDir(name), FailedLog: cmp.Or(h.DrillLog, h.FailedLog(name))}
+}
+
+// MoveKeeper is Keeper for the migration that has the workload's tree as its source. Only it can end that migration's dump.
+func (h *Host) MoveKeeper(name string, id migration.ID) *keeper.Client {
+	c := h.Keeper(name)
+	c.Move = id
+	return c
 }
 
 // FailedLog returns the path of CRIU's log of a workload's last failed dump or restore. It is not in the keeper's
@@ -81,9 +89,7 @@ func (h *Host) QuitKeeper(ctx context.Context, name string) error {
 func (h *Host) EndKeeper(ctx context.Context, name string) error {
 	c := h.Keeper(name)
 	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
-		if hold, err := c.Hold(ctx); err == nil && hold != nil {
-			_ = hold.Abort(ctx)
-		}
+		_ = c.AbortDead(ctx) // if it fails, the keeper stays, which Gone reports
 		_ = c.Quit(ctx)
 	}
 	if err := keeper.Gone(ctx, c.Dir); err != nil {

@@ -104,6 +104,17 @@ func (g Group) Thaw(ctx context.Context) error {
 	return errs.Wrap(err, "cgroup %s did not thaw", g)
 }
 
+// Refreeze freezes a group that should be frozen and is not, and reports whether it had to. A group whose processes
+// were thawed only to die does not count.
+func (g Group) Refreeze(ctx context.Context) (thawed bool, err error) {
+	request, err := os.ReadFile(filepath.Join(string(g), "cgroup.freeze"))
+	if err != nil || strings.TrimSpace(string(request)) != "0" || !g.Populated() {
+		return false, gone(err)
+	}
+	err = g.Freeze(ctx)
+	return !g.Empty(), err
+}
+
 // Frozen reports whether every process of the group is frozen now.
 func (g Group) Frozen() bool {
 	v, err := g.event("frozen")

@@ -47,7 +47,7 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
 		return report, err
 	}
-	if _, err = ca.Dumper.PrepareLocked(ctx, e); err != nil {
+	if _, err = ca.Dumper.PrepareLocked(ctx, e, "checkpoint"); err != nil {
 		return report, err
 	}
 	if r, err = ca.refreshLocked(ctx, e); err != nil {
@@ -172,7 +172,7 @@ func (ca *Capturer) DumpCheckpoint(
 	gate := ca.Dumper.ShutGate(c.Record, final == migration.Running || c.Record.Spec.Address == "", inflight.Bridged{})
 	defer ca.Registry.Go(gate.Open) // the frozen tree does not wait for it
 	err = c.Retry(ctx, func() (err error) {
-		if _, err = ca.Dumper.PrepareLocked(ctx, e); err == nil {
+		if _, err = ca.Dumper.PrepareLocked(ctx, e, "checkpoint"); err == nil {
 			err = gate.Drain(ctx)
 		}
 		if err == nil {

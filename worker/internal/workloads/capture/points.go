@@ -26,7 +26,7 @@ import (
 type Tracking func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
 
 // Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
-// points.Guard.Pause.
+// points.Guard.Suspend.
 type Taker struct {
 	*snapshot.Points
 	capturer *Capturer
@@ -191,10 +191,7 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 
 // same returns the current record. It fails unless the taker's original tree is still running.
 func (t *Taker) same(ctx context.Context) (records.Record, error) {
-	r, err := t.capturer.Dumper.PrepareLocked(ctx, t.e)
-	if err == nil {
-		err = r.MayChange("take a point of")
-	}
+	r, err := t.capturer.Dumper.PrepareLocked(ctx, t.e, "take a point of")
 	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
 		err = errs.New(errs.Conflict, "service %s is %s, or has been restarted meanwhile", r.Spec.Name, r.State)
 	}

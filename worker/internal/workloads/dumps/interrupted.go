@@ -70,9 +70,14 @@ func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(und
 }
 
 // PrepareLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
-// marker file a new one would overwrite. If there is none, it replaces a keeper of another release.
-func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
-	if du.Here.ShrinkUDPBuffers(e.Name); !du.Here.Keeper(e.Name).Dumped() {
+// marker file a new one would overwrite. If there is none, it replaces a keeper of another release. It refuses a tree
+// that is being moved; what names the caller's purpose in that error.
+func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry, what string) (records.Record, error) {
+	if err := e.Record().MayChange(what); err != nil {
+		return e.Record(), err
+	}
+	du.Here.ShrinkUDPBuffers(e.Name)
+	if !du.Here.Keeper(e.Name).Dumped() {
 		return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
 	}
 	_, err := du.undoOnceLocked(ctx, e)

@@ -182,6 +182,7 @@ func (mv *Mover) retireFiles(ctx context.Context, r records.Record) {
 
 // TreeOf returns the tree of the record r without assigning it to a migration. Memory trackers take it in this form.
 func (mv *Mover) TreeOf(ctx context.Context, e *registry.Entry, r records.Record) (tree.SourceTree, error) {
+	r.Migration = "" // it acts for no move
 	src, err := mv.sourceOf(ctx, e, r)
 	if err != nil {
 		return nil, err

@@ -79,7 +79,7 @@ func (mv *Mover) acquire(
 	if err := mv.Outputs.ReleaseLocked(e); err != nil { // no points are taken during a migration
 		return nil, err
 	}
-	if r, err = mv.Dumper.PrepareLocked(ctx, e); err != nil {
+	if r, err = mv.Dumper.PrepareLocked(ctx, e, "move"); err != nil {
 		return nil, err
 	}
 	if r.State == workload.Running {
@@ -102,7 +102,7 @@ func (mv *Mover) acquire(
 
 // sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
 func (mv *Mover) sourceOf(ctx context.Context, e *registry.Entry, r records.Record) (*sourceTree, error) {
-	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: mv.Here.Keeper(e.Name)}
+	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: mv.Here.MoveKeeper(e.Name, r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}
@@ -151,6 +151,11 @@ func (src *sourceTree) Freeze(ctx context.Context) error {
 		return err
 	}
 	return src.showState(ctx, workload.HeldState)
+}
+
+// Refreeze implements tree.SourceProcess.
+func (src *sourceTree) Refreeze(ctx context.Context) (thawed bool, err error) {
+	return cgroup.Group(src.Tree().Cgroup).Refreeze(ctx)
 }
 
 func (src *sourceTree) Thaw(ctx context.Context) error {

@@ -28,7 +28,7 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 		if r.Alive() && r.Stopping != "" { // the stop would leave it blocked, or its manager would undo the stop
 			return errs.New(errs.Conflict, "service %s is being stopped", name).WithNext("repeat the command when drover stop %s has returned", name)
 		}
-		if r, err = ex.Dumper.PrepareLocked(ctx, e); err != nil {
+		if r, err = ex.Dumper.PrepareLocked(ctx, e, "release"); err != nil {
 			return err
 		}
 		if r.Service.Pinned {

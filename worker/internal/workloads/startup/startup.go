@@ -89,6 +89,11 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 
 // finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
 func (rc *Reconciler) finishInterrupted(ctx context.Context, e *registry.Entry, r records.Record) error {
+	if r.IsSource() { // its session does the rest
+		if err := rc.Here.MoveKeeper(e.Name, r.Migration).ClaimDump(); err != nil {
+			rc.Log.Error("cannot note the holder of a dump", "workload", e.Name, "error", err)
+		}
+	}
 	if (r.State == workload.Running || r.State == workload.Stopped) && rc.Here.Keeper(e.Name).Dumped() {
 		_ = rc.Dumper.Undo(ctx, e, func(bool) {}) // leave the images for inspection
 		return nil
