@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -59,6 +60,9 @@ func TestAMoveWhoseSourceWasThawedIsNotProven(t *testing.T) {
 	for _, m := range []record.Migration{inProbation, atTheEnd} {
 		if e := Of(m); e.Complete() || !has(e.Wrong, "two copies may have run") {
 			t.Errorf("wrong: %q", e.Wrong)
+		}
+		if why := WhyHoldBroken(m, HoldBroken(m)); why.Code != reason.HoldBroken || why.Since.IsZero() {
+			t.Errorf("its reason is %+v", why)
 		}
 	}
 }

@@ -205,7 +205,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{SessionLost, "A host answers, and has ended or lost its part of the migration."},
 	{WorkerRestarted, "The source's worker was restarted before the target had everything."},
 	{CopyDiffers, "What the target has is not what the source sent."},
-	{HoldBroken, "Something has thawed the source of a move. It was frozen again, but two copies may have run. This is a problem for a day."},
+	{HoldBroken, "Within the last day, something has thawed a move's source, so two copies may have run."},
 	{NeverRan, "The target could not let its copy run."},
 	{KilledOnTarget, "The service was ended by a signal on the target soon after its move."},
 	{FailedOnTarget, "The service ended on the target with an exit code other than 0 soon after its move."},

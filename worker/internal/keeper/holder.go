@@ -17,6 +17,13 @@ import (
 // Both ends check this. The keeper remembers the move with its hold. The client notes it in the keeper's directory,
 // which also covers a keeper that has died or is of a release without holders.
 
+// For returns a client of the same keeper that acts for a move's source.
+func (c *Client) For(move migration.ID) *Client {
+	mover := *c
+	mover.Move = move
+	return &mover
+}
+
 // Holder returns the move whose dump has been started and not yet forgotten, or "".
 func (c *Client) Holder() (migration.ID, error) {
 	move, err := os.Readlink(c.Dir.holder())

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"drover/internal/errs"
-	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/keeper"
@@ -25,13 +24,6 @@ func (h *Host) KeeperDir(name string) keeper.Dir {
 // Keeper returns a client for a workload's keeper, which may not be running.
 func (h *Host) Keeper(name string) *keeper.Client {
 	return &keeper.Client{Dir: h.KeeperDir(name), FailedLog: cmp.Or(h.DrillLog, h.FailedLog(name))}
-}
-
-// MoveKeeper is Keeper for the migration that has the workload's tree as its source. Only it can end that migration's dump.
-func (h *Host) MoveKeeper(name string, id migration.ID) *keeper.Client {
-	c := h.Keeper(name)
-	c.Move = id
-	return c
 }
 
 // FailedLog returns the path of CRIU's log of a workload's last failed dump or restore. It is not in the keeper's

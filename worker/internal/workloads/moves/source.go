@@ -102,7 +102,7 @@ func (mv *Mover) acquire(
 
 // sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
 func (mv *Mover) sourceOf(ctx context.Context, e *registry.Entry, r records.Record) (*sourceTree, error) {
-	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: mv.Here.MoveKeeper(e.Name, r.Migration)}
+	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: mv.Here.Keeper(e.Name).For(r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}

@@ -90,7 +90,7 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 // finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
 func (rc *Reconciler) finishInterrupted(ctx context.Context, e *registry.Entry, r records.Record) error {
 	if r.IsSource() { // its session does the rest
-		if err := rc.Here.MoveKeeper(e.Name, r.Migration).ClaimDump(); err != nil {
+		if err := rc.Here.Keeper(e.Name).For(r.Migration).ClaimDump(); err != nil {
 			rc.Log.Error("cannot note the holder of a dump", "workload", e.Name, "error", err)
 		}
 	}
