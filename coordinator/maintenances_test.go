@@ -266,6 +266,9 @@ func TestADrainKeepsToItsTargetsAndLeavesNoClientsBehindUnasked(t *testing.T) {
 				t.Fatalf("after %+v they are on %s, not %s", req, on, want)
 			}
 		}
+		if _, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "web", To: "beta"}); errs.KindOf(err) != errs.Refused {
+			t.Errorf("a single move that leaves its clients: %v", err)
+		}
 		req := api.DrainRequest{Host: "alpha", To: []string{"gamma"}}
 		drain(req, "alpha alpha")
 		if err := c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"db"}, Set: labels.Set{api.LeaveClientsLabel: "yes"}}); err != nil {

@@ -52,6 +52,30 @@ func TestOnlyHostsThatCouldRestoreAWorkloadKeepItsPoints(t *testing.T) {
 	})
 }
 
+func TestAnOpenDecisionRefusesAProtectionButEndsNoPoints(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta := c.addHost("beta")
+		says := func(all ...workerapi.Finding) { c.change(func() { beta.findings = all }) }
+		open := differs("beta")[0]
+		open.Decision = "differs:/etc/redis.conf"
+		says(open)
+		c.run("redis", "alpha")
+		_, err := c.any().Protect(t.Context(), "redis", everyMinute())
+		wantKind(t, "a first protection", err, errs.Refused)
+
+		says()
+		c.protect(everyMinute())
+		says(open)
+		time.Sleep(10 * time.Minute) //nolint:forbidigo // a bubble's time, in which the doctor's opinion expires
+		c.waitLong("health tells of it", func() bool { return c.why(reason.PointsIncomplete).Command == open.Mend })
+		told := time.Now()
+		c.waitLong("the points go on", func() bool { return c.newest().Time.After(told) })
+		says()
+		c.waitLong("health is silent again", func() bool { return c.why(reason.PointsIncomplete).Code == "" })
+	})
+}
+
 // The doctor is so slow that its objection has expired when the members get their orders.
 func TestNoMemberSendsPointsToAHostThatCouldNotRestoreAnother(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {

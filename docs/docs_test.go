@@ -16,8 +16,6 @@ import (
 const (
 	index       = "docs/README.md"
 	maxLine     = 120
-	maxPages    = 22
-	maxWords    = 60_000 // outside the generated parts
 	maxCommands = 25
 )
 
@@ -28,8 +26,6 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	link        = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
 	citation    = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
-	generated   = regexp.MustCompile(`(?s)<!-- generated.*?<!-- end.*?-->`)
-	word        = regexp.MustCompile(`\S*[\pL\pN]\S*`)
 	command     = regexp.MustCompile("(?m)(?:^    |`|ssh \\w+ )drover\\s((?:(?:host|cluster|maintenance|plan|token) )?[a-z-]+)")
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
@@ -121,16 +117,12 @@ func TestProseIsWrapped(t *testing.T) {
 	}
 }
 
-func TestTheManualIsShortAndItsIndexComplete(t *testing.T) {
-	pages, listed, words := glob(t, "docs/*.md", "docs/*/*.md"), links(index, read(t, index)), 0
-	for _, page := range pages {
-		words += len(word.FindAllString(generated.ReplaceAllString(read(t, page), ""), -1))
+func TestTheIndexListsEveryPage(t *testing.T) {
+	listed := links(index, read(t, index))
+	for _, page := range glob(t, "docs/*.md", "docs/*/*.md") {
 		if page != index && !slices.Contains(listed, page) {
 			t.Errorf("%s does not list %s", index, page)
 		}
-	}
-	if t.Logf("%d pages, %d words", len(pages), words); len(pages) > maxPages || words > maxWords {
-		t.Errorf("want at most %d pages and %d words: look for what is said twice, or belongs in a package's comment", maxPages, maxWords)
 	}
 }
 

@@ -205,7 +205,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 		{Kind: workload.Adopt, Find: workload.Find{Unit: "postgresql@17-main.service"}, Volumes: volumes, Address: "10.0.0.50/24"},
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.Stay},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true, Jobs: []string{"a.timer:stay", "/etc/crontab#a b"}},
-		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}, Revision: 3},
+		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}, Revision: 3, Accepted: []string{"stays:/srv/a b"}},
 		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i := range specs {

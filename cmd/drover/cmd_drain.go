@@ -124,7 +124,7 @@ func (a *app) cmdDrain() *cobra.Command {
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	addSelector(cmd, &sel, "hosts")
 	move.common(flags)
-	move.draining(flags)
+	move.leaving(flags)
 	return cmd
 }
 

@@ -140,7 +140,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 	flags.BoolVar(&dry, "dry-run", false, "print each service's way and pause, the obstacles and the end time, and change nothing")
 	flags.BoolVar(&detach, "detach", false, "return once the maintenance is recorded")
 	move.common(flags)
-	move.draining(flags)
+	move.leaving(flags)
 	return cmd
 }
 

@@ -43,7 +43,7 @@ Throttling ends before the freeze or when the move is abandoned.
 --dry-run sends two real rounds and predicts the duration, the pause and the policy's decision. It takes about as long as the first round, and leaves nothing on the hosts or in the record.
 
 Defaults come from the migrate section of the client configuration.`,
-	usual: "to fallback downtime with dry-run detach",
+	usual: "to fallback leave-clients downtime with dry-run detach",
 	example: `drover migrate web --to beta
 drover migrate web --to beta --with shop,cache
 drover migrate cache --to anywhere --downtime 100ms --strict
@@ -113,6 +113,7 @@ func (a *app) cmdMigrate() *cobra.Command {
 	flags.BoolVar(&set.Alone, "alone", false, "leave behind the other services of its set, and those that it talks to")
 	move.single(flags)
 	move.common(flags)
+	move.leaving(flags)
 	return cmd
 }
 

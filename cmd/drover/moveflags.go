@@ -50,8 +50,8 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
 }
 
-// draining adds the flags of commands that empty hosts.
-func (m *moveFlags) draining(flags *pflag.FlagSet) {
+// leaving adds the flag of commands that take services away from the hosts at which their clients know them.
+func (m *moveFlags) leaving(flags *pflag.FlagSet) {
 	flags.BoolVar(&m.leave, "leave-clients", false, "also move services whose clients use the host's address, which stays behind")
 }
 

@@ -43,7 +43,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 
 // spec returns the valid spec that adopts the tree under a name. It also gives the host its default.
 func (t *treeFlags) spec(name string) (s workload.Spec, err error) {
-	s = t.given.Addressed(workload.Spec{})
+	s = t.given.Addressed(workload.Spec{}).WithDecisions(t.given.Accepted, nil)
 	s.Name, s.Kind, s.FindVolumes = name, workload.Adopt, !t.noFind
 	if s.Volumes, err = parseVolumes(t.dirs, false); err != nil {
 		return s, err

@@ -207,7 +207,7 @@ type CheckpointReport struct {
 	Final  migration.FinalState `json:"final_state"`
 	Stats  engine.Stats         `json:"stats"`
 	Digest string               `json:"digest"` // hex SHA-256 of the manifest, which Restore verifies
-	// Warning says why the checkpoint lacks directories that the workload uses, if it does.
+	// Warning says why the checkpoint lacks directories that the workload uses. Only a worker of 0.4.0 takes such a one.
 	Warning string `json:"warning,omitempty"`
 }
 

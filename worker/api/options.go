@@ -37,8 +37,8 @@ type MoveOptions struct {
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
 	// Mode chooses between a live and a cold move.
 	Mode migration.Mode `json:"mode,omitempty" since:"7,needed"`
-	// Clients says what becomes of a workload that would leave its clients behind. "" is like LeaveClients, except in a
-	// drain, where the cluster's rule decides.
+	// Clients says what becomes of a workload that would leave its clients behind. With "", the cluster's rule for
+	// unmanaged services decides.
 	Clients string `json:"clients,omitempty" since:"7"`
 	// Rank orders the members of a set in a cold move: a member starts after those of a lower rank, and stops before them.
 	// A coordinator sets it, from 1 up to the size of the set. It is 0 in all other moves.

@@ -62,7 +62,6 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	if spec.Name == "" {
 		spec.Name = nextMaintenanceName(ms.node.Maintenances())
 	}
-	spec.Options = ms.plans.ForClients(spec.Options)
 	put := record.MaintenancePut{Spec: spec}
 	var all []api.Maintenance
 	var err error
@@ -87,6 +86,9 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	if dryRun {
 		return ms.rehearse(ctx, forecast)
 	}
+	if err := ms.refuseOwnCopies(ctx, spec.Hosts); err != nil {
+		return api.Maintenance{}, err
+	}
 	if err := ms.node.Record(ctx, put); err != nil {
 		return api.Maintenance{}, err
 	}
@@ -95,6 +97,17 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	m, err := ms.Maintenance(ctx, spec.Name)
 	m.Unmanaged = forecast.Unmanaged
 	return m, err
+}
+
+// refuseOwnCopies fails if one of the hosts would start a second copy of another host's workload when it boots.
+func (ms *Maintenances) refuseOwnCopies(ctx context.Context, hosts []string) error {
+	if ms.OwnCopies == nil {
+		return nil
+	}
+	if all := ms.OwnCopies(ctx, hosts); len(all) > 0 {
+		return errs.New(errs.Refused, "%s", all[0].Detail).WithNext("%s", all[0].Mend)
+	}
+	return nil
 }
 
 func nextMaintenanceName(all []api.Maintenance) string {

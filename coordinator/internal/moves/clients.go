@@ -5,15 +5,31 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
-// ClientsFormat is the first format whose record has workerapi.MoveOptions.Clients.
-const ClientsFormat = 7
-
 // useOtherHosts is the advice for clients that know a published port only on a host which is drained.
 const useOtherHosts = "let them use another host too, by a load balancer or DNS"
+
+// keepsClients reports whether a move is refused if it would leave the workload's clients behind.
+func (mv *Moves) keepsClients(o workerapi.MoveOptions) (keeps bool) {
+	if o.Clients != "" {
+		return o.Clients == workerapi.KeepClients
+	}
+	mv.node.Read(func(s *record.State) { keeps = s.Unmanaged.Refuse })
+	return keeps
+}
+
+// isDrain reports whether a request is from a drain. A plan that is not recorded, as in a dry run, is assumed to be one.
+func (mv *Moves) isDrain(req api.MigrateRequest) (is bool) {
+	mv.node.Read(func(s *record.State) {
+		p, recorded := s.Plans[req.Plan]
+		is = req.Plan != "" && (!recorded || p.Spec.Drain != "")
+	})
+	return is
+}
 
 // forClients returns a member's findings. If the move must keep its clients, a finding that clients would lose the
 // workload becomes a NO-GO. If the workload's label allows that loss, it is only a note.
@@ -24,9 +40,9 @@ func (s *set) forClients(m member) []workerapi.Finding {
 		case !f.Strands:
 		case m.Labels[api.LeaveClientsLabel] == "yes":
 			all[i].Grade, all[i].Mend = "", ""
-		case s.keeps:
+		case s.keeps && (f.Grade == workerapi.Warning || s.drains):
 			all[i].Verdict, all[i].Grade, all[i].Mend = workerapi.NoGo, "", cmp.Or(f.Mend, useOtherHosts)
-			all[i].Mend += "; if they find it elsewhere, give --leave-clients, or run `drover label service " + m.Name + " " + api.LeaveClientsLabel + "=yes`"
+			all[i].Mend += "; if they find it elsewhere, give the move --leave-clients, or run `drover label service " + m.Name + " " + api.LeaveClientsLabel + "=yes`"
 		}
 	}
 	return all

@@ -70,7 +70,7 @@ func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
 // forCold returns the set with the inventories of a cold move. If the cold move is a fallback, notLive says why a live
 // move is impossible.
 func (s *set) forCold(notLive string) *set {
-	cold := &set{members: slices.Clone(s.members), mode: migration.Cold, keeps: s.keeps}
+	cold := &set{members: slices.Clone(s.members), mode: migration.Cold, keeps: s.keeps, drains: s.drains}
 	inventories := map[string]workerapi.Inventory{}
 	for i, m := range s.members {
 		inventories[m.Name], cold.members[i].inv = m.inv, m.inv.ForCold()

@@ -36,6 +36,7 @@ type set struct {
 	mode    migration.Mode
 	picks   bool           // see picksTargets
 	keeps   bool           // see workerapi.KeepClients
+	drains  bool           // its host is being emptied, and will forward no published port
 	ranks   map[string]int // in a cold move: each member's workerapi.MoveOptions.Rank
 }
 
@@ -51,7 +52,8 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 		return nil, err
 	}
 	s := &set{members: []member{{Workload: w, asked: true}}, alone: want.Alone, resets: req.Options.ResetConnections}
-	s.mode, s.picks, s.keeps = modeOf(w, req), mv.picksTargets(req), req.Options.Clients == workerapi.KeepClients
+	s.mode, s.picks, s.keeps = modeOf(w, req), mv.picksTargets(req), mv.keepsClients(req.Options)
+	s.drains = mv.isDrain(req)
 	if err := mv.enlist(s, want.With, true); err != nil {
 		return nil, err
 	}

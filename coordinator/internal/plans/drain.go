@@ -8,7 +8,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
@@ -18,7 +17,6 @@ import (
 
 // Drain records a plan that empties hosts. A dry run only reports what it would do.
 func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.DrainReport, err error) {
-	req.Options = ps.ForClients(req.Options)
 	hosts, spec := req.Hosts(), plan.Drain(req)
 	if err := ps.node.CheckHosts(slices.Concat(hosts, req.To)); err != nil {
 		return report, err
@@ -60,14 +58,6 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 	return report, err
 }
 
-// ForClients returns the options of a drain, with the cluster's rule for workloads whose clients cannot follow.
-func (ps *Plans) ForClients(o workerapi.MoveOptions) workerapi.MoveOptions {
-	if o.Clients == "" && ps.others.Rules().Refuse && ps.node.Format() >= moves.ClientsFormat {
-		o.Clients = workerapi.KeepClients
-	}
-	return o
-}
-
 // takeOverCordons turns cordons that a maintenance has set in advance into operator cordons, so that the maintenance
 // does not lift them.
 func (ps *Plans) takeOverCordons(ctx context.Context, hosts []string) error {
@@ -103,6 +93,7 @@ func (ps *Plans) Return(ctx context.Context, req api.ReturnRequest) (report api.
 	if err := cmp.Or(req.Options.Check(), ps.mayReturn(req.Hosts)); err != nil {
 		return report, err
 	}
+	req.Options.Clients = workerapi.LeaveClients // they go back to where their clients have known them
 	s := ps.status.PlanState(status.Scope{Workloads: ps.drainedFrom(req.Hosts), Past: true})
 	spec, stay := plan.Return(req, s)
 	if err := cmp.Or(plan.Validate(spec), ps.mayMoveCold(ctx, spec)); err != nil && len(spec.Migrations) > 0 {

@@ -269,9 +269,6 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 	asked, cancel := context.WithTimeout(link.WithPeer(ctx, caller(pl)), startLimit)
 	defer cancel()
 	req := api.MigrateRequest{Workload: a.Item.Workload, To: a.To, Options: a.Item.Options, Plan: name}
-	if isScheduledDrain(pl.Spec) { // the cluster's rule may be newer than the plan
-		req.Options = p.ForClients(req.Options)
-	}
 	m, err := p.moves.MigrateIf(asked, req, func(inv workerapi.Inventory) error {
 		if p.steered(pl) {
 			return errSteered

@@ -112,7 +112,6 @@ func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error)
 	if err := cmp.Or(plan.Validate(spec), ps.node.CheckHosts(spec.Drained())); err != nil {
 		return api.Plan{}, err
 	}
-	spec.DrainOptions = ps.ForClients(spec.DrainOptions)
 	left := ps.others.Left(ctx, spec.Drained())
 	if err := api.RefuseUnmanaged(refusing(left)); err != nil {
 		return api.Plan{}, err

@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	workerapi "drover/worker/api"
 )
 
 // surveyAtShutdown is how long a host that shuts down has for naming its unmanaged services. Its drain runs meanwhile.
@@ -50,7 +51,8 @@ func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
 	if err := ps.node.Record(ctx, record.HostShutdown{Name: h.Name}); err != nil {
 		return err
 	}
-	spec := plan.Drain(api.DrainRequest{Host: h.Name})
+	leave := workerapi.MoveOptions{Clients: workerapi.LeaveClients} // a service that stayed would lose them too
+	spec := plan.Drain(api.DrainRequest{Host: h.Name, Options: leave})
 	spec.Name = shutdownPlan(h.Name)
 	p, err := ps.put(ctx, spec)
 	switch {

@@ -9,21 +9,26 @@ import (
 const (
 	// filesOnlyFormat is the first format of workers that know restore points without processes.
 	filesOnlyFormat = 9
-	// checkFilesOnly is the Finding.Check of the warning that a workload gets such points.
+	// checkFilesOnly is the Finding.Check of the finding that a workload gets such points.
 	checkFilesOnly = "restore points"
 )
 
 // asFilesOnly reduces the inventory of a container that cannot be dumped to what a start on its files needs, and adds a
-// warning. It returns other inventories as they are.
-func asFilesOnly(inv workerapi.Inventory) workerapi.Inventory {
+// finding. That is a refusal unless the operator has accepted it, or lets the workload start afresh anyway. It returns
+// other inventories as they are.
+func asFilesOnly(inv workerapi.Inventory, mayStartAfresh bool) workerapi.Inventory {
 	if inv.Container == nil || inv.Container.FilesOnly == "" {
 		return inv
 	}
 	inv.ColdFindings = nil // nothing is stopped
 	inv = inv.ForCold()
-	inv.Findings = slices.Insert(inv.Findings, 0, workerapi.Finding{
+	loss := workerapi.Finding{
 		Host: inv.Host, Check: checkFilesOnly, Verdict: workerapi.Go, Grade: workerapi.Warning,
 		Detail: "those of " + inv.Workload + " have only files, and a recovery starts it afresh: " + inv.Container.FilesOnly,
-	})
+	}
+	if !mayStartAfresh {
+		loss.Verdict, loss.Grade, loss.Decision = workerapi.NoGo, "", "files-only:"+inv.Workload
+	}
+	inv.Findings = slices.Concat(workerapi.Decide([]workerapi.Finding{loss}, inv.Spec), inv.Findings)
 	return inv
 }

@@ -104,11 +104,11 @@ func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 			of := candidate{name, host, w.Epoch}
 			switch o, checked := p.opinions[of]; {
 			case v.Hosts[host].Silent > 0:
-			case w.Protection.HoldOutput && o.refusal == (protect.Refusal{}) && (!checked || o.of == pr.machine(host)):
+			case w.Protection.HoldOutput && o.refusals == 0 && (!checked || o.of == pr.machine(host)):
 				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // no check: clients would wait while the doctor inspects the tree
 			case !checked && v.Now.Sub(pr.fleet.Since) > firstCheckAfter, checked && v.Now.After(o.until):
 				all = append(all, of)
-			case checked && o.of != pr.machine(host):
+			case checked && (o.of != pr.machine(host) || o.lacks != (protect.Refusal{}) && o.revision != w.Spec.Revision):
 				o.until = v.Now
 				p.opinions[of] = o
 			}

@@ -113,7 +113,7 @@ func (p *protections) reasons(name string) (all []reason.Reason) {
 			all = append(all, why)
 		}
 	}
-	return all
+	return append(all, p.lacksLocked(name)...)
 }
 
 // sentTo returns the hosts that a workload's owner was last told to send its points to.

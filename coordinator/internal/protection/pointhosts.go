@@ -11,7 +11,6 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/advice"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -72,17 +71,20 @@ type candidate struct {
 type opinion struct {
 	until    time.Time
 	refusal  protect.Refusal // zero if the host can restore the tree
-	refusals int             // consecutive refusals
+	lacks    protect.Refusal // what a recovery there would lack, and nobody has accepted; the points go on
+	refusals int             // consecutive results with a refusal or a lack
 	of       machine
+	revision uint64 // of the workload's spec
 }
 
-// next returns the opinion that follows o.
-func (o opinion) next(refusal protect.Refusal, now time.Time) opinion {
-	if refusal == (protect.Refusal{}) {
-		return opinion{until: now.Add(opinionHolds)}
+// next returns the opinion that follows o, with the doctor's objections in found.
+func (o opinion) next(found opinion, now time.Time) opinion {
+	found.until = now.Add(opinionHolds)
+	if found.refusal != (protect.Refusal{}) || found.lacks != (protect.Refusal{}) {
+		found.until = now.Add(min(RefusalHolds<<min(o.refusals, 10), opinionHolds))
+		found.refusals = o.refusals + 1
 	}
-	holds := min(RefusalHolds<<min(o.refusals, 10), opinionHolds)
-	return opinion{until: now.Add(holds), refusal: refusal, refusals: o.refusals + 1}
+	return found
 }
 
 // refusedLocked returns which hosts could not store or restore which workloads, and forgets opinions that are out of date.
@@ -277,7 +279,7 @@ func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of can
 	}
 	defer p.prolongRefusals(w)()
 	machine := pr.machine(of.host)
-	refusal, err := pr.examinePointHost(ctx, w, of.host)
+	found, err := pr.examinePointHost(ctx, w, of.host)
 	if err != nil {
 		return false, err
 	}
@@ -286,19 +288,19 @@ func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of can
 	if p.opinions == nil {
 		p.opinions = map[candidate]opinion{}
 	}
-	now := before.next(refusal, time.Now())
-	now.of = machine
+	now := before.next(found, time.Now())
+	now.of, now.revision = machine, w.Spec.Revision
 	p.opinions[of] = now
-	return refusal != (protect.Refusal{}), nil
+	return found.refusal != (protect.Refusal{}), nil
 }
 
-// examinePointHost returns the doctor's objection to restoring a workload on a host. The checks are those of a move.
+// examinePointHost returns the doctor's objections to restoring a workload on a host. The checks are those of a move.
 func (pr *Protector) examinePointHost(
 	ctx context.Context, w record.Workload, host string,
-) (none protect.Refusal, err error) {
+) (none opinion, err error) {
 	for _, each := range []string{w.Owner, host} {
 		if w.Spec.Traits().FromImage && pr.fleet.Report(each).Facts.Format < wholeFormat {
-			return protect.Refusal{Why: "the release of " + each + " has no restore points of containers", Mend: "upgrade drover on " + each}, nil
+			return opinion{refusal: protect.Refusal{Why: "the release of " + each + " has no restore points of containers", Mend: "upgrade drover on " + each}}, nil
 		}
 	}
 	if left, _ := pr.fleet.Status(host, w.Name); w.Auto() && left.State == workload.Fenced {
@@ -310,8 +312,8 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		pr.noteSet(ctx, w, inv.Findings)
-		if inv = asFilesOnly(inv); inv.Cold && pr.fleet.Report(host).Facts.Format < filesOnlyFormat {
-			return protect.Refusal{Why: "its release has no restore points without processes", Mend: "upgrade drover on " + host}, nil
+		if inv = asFilesOnly(inv, pr.MayStartAfresh(w)); inv.Cold && pr.fleet.Report(host).Facts.Format < filesOnlyFormat {
+			return opinion{refusal: protect.Refusal{Why: "its release has no restore points without processes", Mend: "upgrade drover on " + host}}, nil
 		}
 		pr.noteLosses(w.Name, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
@@ -325,8 +327,7 @@ func (pr *Protector) examinePointHost(
 			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints || pr.settledTogether(w, host, f)
 		})
 		if !exam.Unfinished() {
-			why, fix := exam.Objections()
-			return protect.Refusal{Why: why, Mend: advice.ForSnapshot(fix)}, nil
+			return pr.opinionOf(w.Name, exam.Findings), nil
 		}
 		if time.Since(begun) > unreadWithin {
 			return none, nil

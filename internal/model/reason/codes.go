@@ -13,6 +13,7 @@ const (
 	WorkloadRestarted = "workload-restarted"
 	WorkloadTrouble   = "workload-trouble"
 	PointsLate        = "points-late"
+	PointsIncomplete  = "points-incomplete"
 	PointsRefused     = "points-refused"
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
@@ -145,6 +146,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WorkloadLost, "The service went down with its host, or its host does not have it."},
 	{WorkloadTrouble, "The service's host cannot do something for it and keeps trying, or its program has outlived the stop of a cold move."},
 	{PointsLate, "The newest restore point of a protected service is older than it should be."},
+	{PointsIncomplete, "A recovery would lack something that the service has gained since it was protected, and nobody has accepted that."},
 	{PointsRefused, "The host of a protected service cannot take restore points of it."},
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected service than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},

@@ -168,9 +168,9 @@ func rootComesAlong(t *testing.T, s *fixture.Cluster) {
 
 	t.Log("a tree that takes only what is named goes on in that host's directory")
 	runObedient(t, s, "local", "--no-find-volumes", "--rootfs", "/srv/root", "--", "sh")
-	report := doctorAccepts(t, s, "local", "beta")
-	finds(t, report, "WARNING root beta", "/srv/root")
-	finds(t, report, "GO files beta", "/usr/bin/sh")
+	finds(t, doctorRefuses(t, s, "local", "beta"), "NO-GO root beta", "--accept stays:/srv/root")
+	s.Do(t, "update", "local", "--accept", "stays:/srv/root")
+	finds(t, doctorAccepts(t, s, "local", "beta"), "GO files beta", "/usr/bin/sh")
 	s.Move(t, "local", "beta")
 	obeys(t, s, s.Beta, "local", "echo here > /mark", "")
 	soon(t, s.Beta, "test -s /srv/root/mark")

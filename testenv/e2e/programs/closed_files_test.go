@@ -13,8 +13,8 @@ func closedFilesMoveOrAreNamed(t *testing.T, s *fixture.Cluster) {
 	pid := on(t, s.Alpha, script+"; mkdir /srv/ticker /srv/tocks; cd /; DIR=/srv/ticker setsid sh /opt/ticker/run </dev/null >/dev/null 2>&1 & echo $!")
 	soon(t, s.Alpha, "pgrep -P "+pid+" sleep")
 	s.Do(t, "adopt", "ticker", "--host", "alpha", "--pid", pid)
-	if said := s.Do(t, "doctor", "ticker", "--to", "beta"); !strings.Contains(said, "volumes of ticker: /srv/ticker\n") || !strings.Contains(said, "--volume /srv/tocks") {
-		t.Errorf("the doctor does not take one directory and warn of the other:\n%s", said)
+	if said := fails(t, s, nil, "doctor", "ticker", "--to", "beta").Out; !strings.Contains(said, "volumes of ticker: /srv/ticker\n") || !strings.Contains(said, "--volume /srv/tocks") {
+		t.Errorf("the doctor does not take one directory and refuse to leave the other:\n%s", said)
 	}
 	s.Do(t, "update", "ticker", "--volume", "/srv/tocks")
 	s.Move(t, "ticker", "beta")

@@ -45,10 +45,8 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	// A part of it lies elsewhere.
 	alpha("mkdir /mnt/rest; ln -s /mnt/rest " + dir + "/rest")
 	failsAs(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "migrate", "diary", "--to", "beta")
-	if a := s.Ask(t, "checkpoint", "diary", "--dir", "/root/part"); a.Code != 0 || !strings.Contains(a.String(), "only the named volumes") {
-		t.Errorf("a checkpoint without the directory does not warn: %s", a)
-	}
-	alpha("rm -r /root/part " + dir + "/rest")
+	failsAs(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "checkpoint", "diary", "--dir", "/root/part")
+	alpha("rm " + dir + "/rest")
 
 	// The tree would not see it on the target.
 	beta("mount --bind " + dir + " " + dir)

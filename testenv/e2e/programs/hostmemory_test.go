@@ -122,7 +122,8 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	s.Refuses(t, errs.Refused, []string{"the service has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
 	on(t, s.Beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
 
-	finds(t, doctorAccepts(t, s, "sharer", "beta"), "WARNING shm alpha", "/dev/shm/theirs")
+	finds(t, doctorRefuses(t, s, "sharer", "beta"), "NO-GO shm alpha", "--accept stays:/dev/shm/theirs")
+	s.Do(t, "update", "sharer", "--accept", "stays:/dev/shm/theirs")
 	s.Move(t, "sharer", "beta")
 	answers(s.Beta)
 	hasSharedMemory(t, s, s.Beta, all)

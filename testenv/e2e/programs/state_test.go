@@ -167,10 +167,10 @@ func TestAwkwardStates(t *testing.T) {
 	t.Run("message queues and creators come along, and stay on the source", func(t *testing.T) {
 		runSundry(t, s, "post", "/disk/post", "-only", "queues")
 		checksQueues(t, s, "post", s.Alpha.Path("/disk/post"))
+		fails(t, s, []string{"--accept ipc:SEM_UNDO"}, "protect", "post", "--every", "1h") // it has semaphores and threads
+		s.Do(t, "update", "post", "--accept", "ipc:SEM_UNDO")
 		s.Move(t, "post", "beta", "--probation", "50ms")
-		if a := s.Ask(t, "protect", "post", "--every", "1h"); a.Code != 0 || !strings.Contains(a.Out+a.Complaint, "SEM_UNDO") {
-			t.Fatalf("it has semaphores and threads, and gets no warning: %+v", a)
-		}
+		s.Do(t, "protect", "post", "--every", "1h")
 		checksQueues(t, s, "post", s.Beta.Path("/disk/post"))
 		s.Do(t, "stop", "post", "--signal", "KILL")
 		s.AwaitState(t, "post", workload.Exited)

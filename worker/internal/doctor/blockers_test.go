@@ -211,14 +211,14 @@ func TestLookingBreaksNoLease(t *testing.T) {
 	if _, err := doctorOf(here).Judge(t.Context(), inv); err != nil { // it reads the same file, as a target
 		t.Fatal(err)
 	}
-	_, warned := find(inv.Findings, "sqlite", workerapi.Go)
+	_, read := find(inv.Findings, "sqlite", workerapi.NoGo)
 	digested := slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Path == dir+"/leased" && f.Digest != "" })
 	whole := false
 	for d := range proc.Descriptors(tree.Pid) {
 		whole = whole || strings.Contains(base.FDInfo(tree.Pid, d.Name), "LEASE  ACTIVE")
 	}
-	if !whole || !warned || !digested {
-		t.Errorf("lease whole %v; read for SQLite %v, for a digest %v", whole, warned, digested)
+	if !whole || !read || !digested {
+		t.Errorf("lease whole %v; read for SQLite %v, for a digest %v", whole, read, digested)
 	}
 }
 

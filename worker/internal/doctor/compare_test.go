@@ -46,10 +46,10 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 		{"not read to the end there", func(f *workerapi.File) { f.Digest, f.Size, f.Unread = "", 20<<30, 8<<30 }, func(f *workerapi.File) { f.Size = 20 << 30; f.Unread = 15 << 30 }, nil,
 			workerapi.NoGo, workerapi.Unfinished, path + "; of 20480 MiB, 8192 are to be read on alpha and 15360 here", "ask again"},
 		{"not read to the end here", same, func(f *workerapi.File) { f.Digest, f.Unread = "", 4096 }, nil, workerapi.NoGo, workerapi.Unfinished, "not compared to the end", "ask again"},
-		{"unreadable there", func(f *workerapi.File) { f.Digest = "" }, same, nil, workerapi.Go, workerapi.Warning, "they could not be read, or changed meanwhile, on alpha: " + path, "sha256sum"},
-		{"unreadable here", same, func(f *workerapi.File) { f.Digest = "" }, nil, workerapi.Go, workerapi.Warning, "they could not be read, or changed meanwhile, here: " + path, "sha256sum"},
+		{"unreadable there", func(f *workerapi.File) { f.Digest = "" }, same, nil, workerapi.NoGo, "", "it could not be read, or changed meanwhile, on alpha: " + path, "sha256sum"},
+		{"unreadable here", same, func(f *workerapi.File) { f.Digest = "" }, nil, workerapi.NoGo, "", "it could not be read, or changed meanwhile, here: " + path, "sha256sum"},
 		{"seen by an older release", func(f *workerapi.File) { written(f) }, same, func(i *workerapi.Inventory) { i.Format = 0 },
-			workerapi.Go, workerapi.Warning, "by size and mode only, because alpha or a coordinator runs an older release of drover: " + path, "sha256sum"},
+			workerapi.NoGo, "", "by size and mode only, because alpha or a coordinator runs an older release of drover: " + path, "sha256sum"},
 
 		{"written on a server that both see", func(f *workerapi.File) { written(f); f.Origin = on("nfs4", "nas:/x", 7, "7@1", "2@9") },
 			func(f *workerapi.File) { f.Size = 5000; f.Origin = on("nfs4", "nas:/x", 7, "7@3", "2@9") }, nil, workerapi.Go, "", "equal", ""},
@@ -64,7 +64,7 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 		{"on a shared volume that is not mounted here", func(f *workerapi.File) { written(f); f.Origin = on("nfs4", "nas:/x", 7, "7@1") },
 			func(f *workerapi.File) { f.Origin = on("ext4", "/dev/sda1", 7, "7@2") }, shared, workerapi.NoGo, "", "written by the service", "on a volume"},
 		{"on a shared volume that numbers files anew", func(f *workerapi.File) { written(f); f.Origin = on("cifs", "//nas/x", 7, "7@1") },
-			func(f *workerapi.File) { f.Origin = on("cifs", "//nas/x", 8, "8@1") }, shared, workerapi.Go, workerapi.Warning, "inode numbers do not tell", ""},
+			func(f *workerapi.File) { f.Origin = on("cifs", "//nas/x", 8, "8@1") }, shared, workerapi.Go, "", "equal", ""},
 	} {
 		inv := tree(func(i *workerapi.Inventory) { i.Files = append(i.Files, file(c.want)) })
 		if c.inv != nil {

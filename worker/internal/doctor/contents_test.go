@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/compat"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/host/mounts"
@@ -77,24 +76,6 @@ func TestAProgramWithABuildIDIsNotRead(t *testing.T) {
 		if regular && (f.BuildID == "") != (f.Digest != "") || f.Unread != 0 {
 			t.Errorf("%+v", f)
 		}
-	}
-}
-
-func TestAnOlderSourceIsNotTakenForAWrongOne(t *testing.T) {
-	tree, dir := victim(t, "reader,ledger")
-	full := inspect(t, tree, adopted())
-	if full.Format != compat.Format {
-		t.Errorf("the inventory is of format %d", full.Format)
-	}
-	first, err := compat.At(full, compat.First)
-	if err != nil {
-		t.Fatal(err)
-	}
-	list := targetFindings(t, first)
-	f, _ := find(list, "files", workerapi.Go)
-	if no, wrong := find(list, "files", workerapi.NoGo); wrong || f.Grade != workerapi.Warning || !strings.Contains(f.Detail, "alpha or a coordinator runs an older release") ||
-		!strings.Contains(f.Detail, filepath.Join(dir, "ledger")) {
-		t.Errorf("got %+v and %+v", f, no)
 	}
 }
 

@@ -2,9 +2,12 @@
 // current host, the source, and returns an inventory: what a target needs, and what cannot be dumped. Doctor.Judge
 // compares an inventory with a target. Neither changes anything or disturbs the tree.
 //
-// Each finding is GO, possibly with a warning; GO-WITH-FLAG, for which drover sets a CRIU option in Inventory.Options;
-// or NO-GO, with a fix. A check is no guarantee, since the tree may open another file a moment later. The restore then
-// fails while the source is still held, and the migration is rolled back.
+// Each finding is GO; GO-WITH-FLAG, for which drover sets a CRIU option in Inventory.Options; or NO-GO, with a fix.
+// Drains run unattended, so whatever would lose, outdate or expose data is NO-GO. Where an operator may know better, the
+// finding names a decision that lifts it (base.Findings.Undecided). A warning is only for what harms nobody.
+//
+// A check is no guarantee, since the tree may open another file a moment later. The restore then fails while the source
+// is still held, and the migration is rolled back.
 //
 // This package sets the order, and the checks are in one package for each topic:
 //

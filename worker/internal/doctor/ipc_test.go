@@ -100,21 +100,24 @@ func TestANotificationAndALockWithUndoAreNoGo(t *testing.T) {
 	}
 }
 
-func TestTheWarningOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
+func TestTheFindingOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
 	t.Parallel()
 	tree, _ := victim(t, "undo lock,as init", withOwnIPC)
 	all := inspect(t, tree, adopted()).Findings
-	i := slices.IndexFunc(all, func(f workerapi.Finding) bool { return f.Check == "semaphores" && f.Grade == workerapi.Warning })
+	i := slices.IndexFunc(all, func(f workerapi.Finding) bool { return f.Decision == "ipc:SEM_UNDO" })
 	if i < 0 || strings.Contains(all[i].Detail, ipc.InitName) {
 		t.Errorf("%+v", all)
 	}
 }
 
-func TestALockThatMayHaveNoUndoIsOnlyAWarning(t *testing.T) {
+func TestALockThatMayHaveNoUndoCanBeAccepted(t *testing.T) {
 	tree, _ := victim(t, "plain lock", withOwnIPC)
-	inv := inspect(t, tree, adopted())
-	if f, _ := find(inv.Findings, "semaphores", workerapi.Go); f.Grade != workerapi.Warning || len(noGoDetails(inv)) > 0 { // the root has threads
-		t.Errorf("%+v", inv.Findings)
+	f, refused := find(inspect(t, tree, adopted()).Findings, "semaphores", workerapi.NoGo) // the root has threads
+	if !refused {
+		t.Fatal("it is not refused")
+	}
+	if inv := inspect(t, tree, adopted().WithDecisions([]string{f.Decision}, nil)); len(noGoDetails(inv)) > 0 {
+		t.Errorf("after the decision: %+v", inv.Findings)
 	}
 	if err := Frozen(adopted(), inGroup(t, tree), false); err != nil {
 		t.Errorf("a dump gets %v", err)

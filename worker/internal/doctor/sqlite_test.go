@@ -8,10 +8,10 @@ import (
 	workerapi "drover/worker/api"
 )
 
-func TestAnOpenDatabaseOfAnOldSQLiteIsWarnedOf(t *testing.T) {
+func TestAnOpenDatabaseOfAnOldSQLiteIsRefused(t *testing.T) {
 	tree, dir := victim(t, "database,log")
-	f, ok := find(inspect(t, tree, adopted()).Findings, "sqlite", workerapi.Go)
-	if want := fmt.Sprintf("process %d", tree.Pid); !ok || f.Grade != workerapi.Warning || !strings.Contains(f.Detail, want) || !strings.Contains(f.Detail, dir+"/shop.db.") {
+	f, ok := find(inspect(t, tree, adopted()).Findings, "sqlite", workerapi.NoGo)
+	if want := fmt.Sprintf("process %d", tree.Pid); !ok || !strings.Contains(f.Detail, want) || f.Decision != "sqlite:"+dir+"/shop.db" {
 		t.Errorf("%+v", f)
 	}
 	tree, _ = victim(t, "new-database,log")
@@ -19,7 +19,7 @@ func TestAnOpenDatabaseOfAnOldSQLiteIsWarnedOf(t *testing.T) {
 		t.Errorf("opened as SQLite does since 3.31: %+v", f)
 	}
 	tree, _ = victim(t, "log,reader")
-	if f, warned := find(inspect(t, tree, adopted()).Findings, "sqlite", workerapi.Go); warned {
+	if f, refused := find(inspect(t, tree, adopted()).Findings, "sqlite", workerapi.NoGo); refused {
 		t.Errorf("without a database: %+v", f)
 	}
 }

@@ -88,6 +88,7 @@ func TestASharedVolumesFilesAreLookedForWhereTheHostHasThem(t *testing.T) {
 	inv := tree(func(i *workerapi.Inventory) {
 		i.Spec.Volumes = []workload.Volume{{Host: dir, Inside: "/data", Shared: true}}
 		i.Files = []workerapi.File{{Path: "/data/db", Size: 3, Mode: 0o100600}}
+		i.Spec.Accepted = []string{"uncompared:/data/db"} // it has no digest
 	})
 	if f, no := find(targetFindings(t, inv), "files", workerapi.NoGo); no {
 		t.Errorf("%+v", f)

@@ -165,7 +165,7 @@ func TestWhoUsesAVolumesDirectoryIsFoundWhateverItCallsIt(t *testing.T) {
 		user, dir := victim(t, c.what, changes...)
 		process := fmt.Sprintf("process %d (", user.Pid)
 		inv := inspect(t, moving, carried(dir))
-		if got := said(inv.Findings, workerapi.Go, workerapi.Warning); strings.Contains(got, process) != c.writes {
+		if got := said(inv.Findings, workerapi.NoGo, ""); strings.Contains(got, process) != c.writes {
 			t.Errorf("%s: it writes there: %v; the source says %q", c.what, c.writes, got)
 		}
 		if no := said(targetFindings(t, inv), workerapi.NoGo, ""); !strings.Contains(no, "in use here by "+process) {

@@ -16,7 +16,6 @@ import (
 // Checkpoint captures a tree once, into a directory. CRIU writes all of its memory there during the freeze.
 type Checkpoint struct {
 	capture
-	Undetected error // why it has only the named volumes; nil if it has the detected ones too
 }
 
 // BeginCheckpoint copies the files of the running tree into dir, which is empty. The caller closes the result.

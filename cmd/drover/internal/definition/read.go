@@ -167,7 +167,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 		"link":              func(n *yaml.Node) { s.Link = r.word(n) },
 		"volumes":           func(n *yaml.Node) { volumes = r.list(n) },
 		"jobs":              func(n *yaml.Node) { s.Jobs = r.words(n) },
-		"accept":            func(n *yaml.Node) { s.Accepted, w.HasAccepted = r.words(n), true },
+		"accept":            func(n *yaml.Node) { *s, w.HasAccepted = s.WithDecisions(r.words(n), nil), true },
 		"find_volumes":      func(n *yaml.Node) { s.FindVolumes = r.flag(n) },
 		"reset_connections": func(n *yaml.Node) { s.ResetConnections = r.flag(n) },
 		"fallback":          func(n *yaml.Node) { s.Fallback = r.fallback(n) },

@@ -159,7 +159,7 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 		{Kind: workload.Adopt, Find: workload.Find{Unit: `a\x2db@1.service`}, Volumes: []workload.Volume{{Host: "/a:b", Inside: "/a:b"}}},
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.MoveCold},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true, Jobs: []string{"a.timer:stay", "/etc/crontab#a b"}},
-		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}, Revision: 3},
+		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}, Revision: 3, Accepted: []string{"differs:/etc/a b", "stays:/srv/x"}},
 		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i, field := range reflect.VisibleFields(reflect.TypeFor[workload.Spec]()) {

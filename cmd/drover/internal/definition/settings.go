@@ -101,7 +101,7 @@ func specSettings(spec workload.Spec) (s settings) {
 	s.flag("init", spec.Init, usual.Init)
 	s.flag("io_uring", !spec.NoIOUring, !usual.NoIOUring)
 	s.list("jobs", spec.Jobs)
-	s.list("accept", slices.Sorted(slices.Values(spec.Accepted)))
+	s.list("accept", spec.Accepted)
 	s.flag("find_volumes", spec.FindVolumes, usual.FindVolumes)
 	s.flag("reset_connections", spec.ResetConnections, usual.ResetConnections)
 	s.text("fallback", string(spec.Fallback))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -17,6 +18,13 @@ const NamesInDetail = 5
 
 // ContainerCheck is the name under which findings about containers appear.
 const ContainerCheck = "container"
+
+// The kinds of decision that several checks offer. A path follows each.
+const (
+	Stays      = "stays:"      // it stays on the source
+	Differs    = "differs:"    // the service gets the target's version
+	Uncompared = "uncompared:" // the target's version may differ
+)
 
 // Findings collects one host's findings in order. In its methods, check is the short name under which a finding
 // appears, such as "files", and fix tells the user what to do.
@@ -44,6 +52,25 @@ func (f *Findings) Refuse(check, fix, format string, args ...any) {
 func (f *Findings) Undecided(check, decision, fix, format string, args ...any) {
 	f.Refuse(check, fix, format, args...)
 	f.List[len(f.List)-1].Decision = decision
+}
+
+// maxUndecided is how many things of one list get a finding of their own at a time.
+const maxUndecided = 20
+
+// UndecidedEach calls Undecided for each thing, whose decision is kind followed by the thing. format receives the
+// thing. Of a long list it names only the first that the operator has not accepted yet.
+func (f *Findings) UndecidedEach(spec workload.Spec, check, kind string, things []string, fix, format string) {
+	open := 0
+	for _, thing := range things {
+		decision := kind + thing
+		if !slices.Contains(spec.Accepted, decision) {
+			open++
+		}
+		if open > maxUndecided {
+			return
+		}
+		f.Undecided(check, decision, fix, format, thing)
+	}
 }
 
 // Warn adds a warning, which does not prevent the move. Drains run unattended, so it is only for what harms nobody.

@@ -22,7 +22,7 @@ var unreadEvents = &base.Blocker{
 }
 
 // NoteInotify handles an inotify descriptor with queued events, which a dump loses. They block the move while they stay
-// unread. If the instance also reports reads, drover's own reads may cause them, so they only raise a warning.
+// unread. If the instance also reports reads, drover's own reads may cause them, so the operator may accept their loss.
 func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
 	number, _ := strconv.Atoi(fd)
 	switch waits := func() bool { return watches.Unread(p.Pid, number) }; {
@@ -34,10 +34,10 @@ func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
 	}
 }
 
-// CheckDroppedEvents warns of queued inotify events that a move loses.
+// CheckDroppedEvents refuses to lose queued inotify events.
 func (src *Anonymous) CheckDroppedEvents(f *base.Findings) {
 	if len(src.droppedEvents) > 0 {
-		f.Warn("inotify", "move it when it has read them, if they matter",
+		f.Undecided("inotify", "inotify:"+src.droppedEvents[0].Comm, "move it when it has read them, if they matter",
 			"process %s has inotify events that it has not read, and loses them; drover's own reads of its files may be among them", src.droppedEvents[0])
 	}
 }
@@ -92,11 +92,14 @@ func CheckTailCommands(tree *base.Tree) {
 		}) {
 			continue
 		}
-		say := f.Warn
+		const (
+			fix   = "start it as `tail ---disable-inotify`, with three dashes"
+			exits = "process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back"
+		)
 		if i == 0 || tree.Spec.Traits().Container {
-			say = f.Refuse
+			f.Refuse("processes", fix, exits, p.Owns(""))
+		} else {
+			f.Undecided("processes", "exits:tail", fix, exits, p.Owns(""))
 		}
-		say("processes", "start it as `tail ---disable-inotify`, with three dashes",
-			"process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back", p.Owns(""))
 	}
 }

@@ -153,7 +153,7 @@ func (src *Locks) MayReachOtherHosts() bool {
 func (src *Locks) Check(f *base.Findings, o *engine.Options) {
 	src.CheckUnmovable(f)
 	if len(src.unread) > 0 {
-		f.Warn("descriptors", "boot Linux 6.5 or later on this host, or use --mode cold",
+		f.Undecided("descriptors", "eventfd:"+src.unread[0].Comm, "boot Linux 6.5 or later on this host, or use --mode cold",
 			"an eventfd of %s becomes a counter if it has EFD_SEMAPHORE: Linux shows that flag since 6.5, and %s", base.Who(src.unread), src.unread[0].What)
 	}
 	if len(src.held) > 0 {

@@ -16,7 +16,8 @@ import (
 // CheckFilesForStart checks, for a cold move, the files that the tree uses outside its volumes. The restarted workload
 // gets this host's versions. That is intended for programs, but loses data in files that it writes.
 func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory) {
-	var programs, others, logs, uncompared []string
+	var programs, libraries, others, logs, uncompared []string
+	var unread []workerapi.File
 	said := len(f.List)
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]
@@ -30,31 +31,34 @@ func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory)
 		}
 		switch {
 		case c == comparison{} || lostInBoot(want.Path):
+		case c.differs == "" && !want.Append && isProgram(want):
+		case c.differs == "" && c.unread:
+			unread = append(unread, want)
 		case c.differs == "":
-			if want.Append || !isProgram(want) {
-				uncompared = append(uncompared, want.Path)
-			}
+			uncompared = append(uncompared, want.Path)
 		case want.Append && len(f.List)-said < base.NamesInDetail:
 			f.Refuse("files", dst.fixFile(inv, want), "%s %s", want.Path, c.differs)
 		case want.Append:
 		case !here && isProgram(want) && runs(inv, want.Path):
 			programs = append(programs, want.Path)
-		case !here || !isProgram(want):
+		case !here && isProgram(want):
+			libraries = append(libraries, want.Path)
+		case !isProgram(want):
 			others = append(others, want.Path)
 		}
 	}
 	if len(programs) > 0 {
 		f.Refuse("files", f.PrepareOr(inv, "install it here: a cold move starts this host's programs"), "its program is not here: %s", base.Some(programs))
 	}
-	if len(others) > 0 {
-		f.Warn("files", "copy what it needs from "+inv.Host, "it uses files that are missing or differ here: %s", base.Some(others))
+	if len(libraries) > 0 { // another version has other names; if the start does fail, the move is rolled back
+		f.Warn("files", "copy what it needs from "+inv.Host, "it uses parts of programs that are missing here: %s", base.Some(libraries))
 	}
-	if len(logs) > 0 {
-		f.Warn("files", carryWritten(inv, logs[0]), "what it logs until it stops stays on %s: %s", inv.Host, base.Some(logs))
+	f.UndecidedEach(inv.Spec, "files", base.Differs, others, "copy it from "+inv.Host, "it uses %s, which is missing or differs here")
+	for _, log := range logs {
+		f.Undecided("files", base.Stays+log, carryWritten(inv, log), "what it logs until it stops stays on %s: %s", inv.Host, log)
 	}
-	if len(uncompared) > 0 {
-		f.Warn("files", "compare them by hand, as with sha256sum", "compared by size and mode only: %s", base.Some(uncompared))
-	}
+	f.UndecidedEach(inv.Spec, "files", base.Uncompared, uncompared, compareByHand, "compared by size and mode only: %s")
+	dst.checkUnread(f, inv, unread)
 	if len(f.List) == said {
 		f.OK("files", "it starts with this host's programs and libraries")
 	}

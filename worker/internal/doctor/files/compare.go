@@ -16,6 +16,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
+const compareByHand = "compare it by hand, as with sha256sum"
+
 // CheckFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
 // finding, so that the user can fix them together.
 func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
@@ -51,7 +53,7 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 		f.Refuse("files", "make the hosts' files equal", "%d more files differ", told-most)
 	}
 	for _, why := range slices.Sorted(maps.Keys(uncompared)) {
-		f.Warn("files", "compare them by hand, as with sha256sum", "compared by size and mode only, because %s: %s", why, base.Some(uncompared[why]))
+		f.UndecidedEach(inv.Spec, "files", base.Uncompared, uncompared[why], compareByHand, "compared by size and mode only, because "+why+": %s")
 	}
 	dst.checkUnread(f, inv, unread)
 	if bad+len(uncompared)+len(unread) == 0 {
@@ -109,7 +111,7 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 	case inv.Format == compat.First-1:
 		return comparison{uncompared: inv.Host + " or a coordinator runs an older release of drover"}
 	case want.Append && !want.Grows && volume.Shared && base.IsDistributed(want.Origin) && base.IsDistributed(have.Origin):
-		return comparison{uncompared: "inode numbers do not tell whether the shared volume's files are the same on both hosts"}
+		return comparison{} // inode numbers do not tell, and the operator has marked the volume as the same on both hosts
 	case want.Append && !want.Grows:
 		return comparison{differs: "is written by the service, which would go on with this host's own file"}
 	}
@@ -121,9 +123,9 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 	case want.Unread > 0 || have.Unread > 0:
 		return comparison{unread: true}
 	case want.Digest == "":
-		return comparison{uncompared: "they could not be read, or changed meanwhile, on " + inv.Host}
+		return comparison{uncompared: "it could not be read, or changed meanwhile, on " + inv.Host}
 	case have.Digest == "":
-		return comparison{uncompared: "they could not be read, or changed meanwhile, here"}
+		return comparison{uncompared: "it could not be read, or changed meanwhile, here"}
 	case want.Digest != have.Digest:
 		return comparison{differs: "has the same size here, but other content"}
 	}

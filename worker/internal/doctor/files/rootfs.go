@@ -59,7 +59,7 @@ func (dst *Target) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
 	switch {
 	case inv.Root == nil:
 	case !dst.getsRoot:
-		f.Warn("root", "move this host's directory away, and the service's root comes along",
+		f.Undecided("root", base.Stays+inv.Spec.Rootfs, "move this host's directory away, and the service's root comes along",
 			"it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
 	case dst.hasSpaceFor(f, "its root", inv.Root.Bytes):
 		f.OK("root", "%s comes along with what the service has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/base.Mebibyte)

@@ -35,7 +35,7 @@ type database struct {
 // that SQLite remembers.
 const renumberingFormat = 9
 
-// CheckDatabases warns of the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not
+// CheckDatabases refuses the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not
 // work within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
 func (src *Source) CheckDatabases(ctx context.Context, k *keeper.Client) {
 	all := src.databases
@@ -47,24 +47,24 @@ func (src *Source) CheckDatabases(ctx context.Context, k *keeper.Client) {
 	if format, err := k.Format(ctx); err != nil || format >= renumberingFormat { // a move starts a keeper that is missing
 		cause = "Its SQLite seems older than 3.31"
 		if all = slices.DeleteFunc(slices.Clone(all), func(d database) bool { return d.known }); len(all) == 0 {
-			_, paths := whoAndWhat(src.databases)
-			f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", paths)
+			var paths []string
+			for _, group := range base.ByWhat(ownersOf(src.databases)) {
+				paths = append(paths, group[0].What)
+			}
+			f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", base.Some(paths))
 			return
 		}
 	}
-	processes, paths := whoAndWhat(all)
-	f.Warn("sqlite", "move it while it has the database closed, or with --mode cold",
-		"%s has databases of SQLite open: %s. %s, so it will not learn of their new inodes. An old and a new connection then do not see each other's locks and may damage a database. Without WAL mode, an old connection can no longer write",
-		processes, paths, cause)
+	for _, group := range base.ByWhat(ownersOf(all)) {
+		f.Undecided("sqlite", "sqlite:"+group[0].What, "move it while it has the database closed, or with --mode cold",
+			"%s has a database of SQLite open: %s. %s, so it will not learn of its new inode. An old and a new connection then do not see each other's locks and may damage the database. Without WAL mode, an old connection can no longer write",
+			base.Who(group), group[0].What, cause)
+	}
 }
 
-func whoAndWhat(all []database) (processes, paths string) {
-	var owners []base.Owner
-	var names []string
+func ownersOf(all []database) (owners []base.Owner) {
 	for _, d := range all {
-		if owners = append(owners, d.Owner); !slices.Contains(names, d.What) {
-			names = append(names, d.What)
-		}
+		owners = append(owners, d.Owner)
 	}
-	return base.Who(owners), base.Some(names)
+	return owners
 }

@@ -55,6 +55,10 @@ func (src *Source) InspectHostMemory(root int) (err error) {
 	return err
 }
 
+// ipcDecision begins the decisions about message queues, semaphores and segments. They name no ID, because a
+// restart changes those.
+const ipcDecision = "ipc:"
+
 const ownIPC = "start it with `drover run NAME -- COMMAND`, which gives it its own IPC namespace, or under `unshare --ipc`"
 
 // CheckHostMemory adds the segments and files that InspectHostMemory has found to the dump's options, and refuses those
@@ -78,7 +82,7 @@ func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
 	const has = "it has System V memory among the host's, and "
 	switch i := slices.IndexFunc(m.segments, func(h sysv.Held) bool { return h.Huge }); {
 	case len(m.segments) == 0 && len(m.others) > 0:
-		f.Warn("shm", ownIPC, "it seems to use the host's %s, which would stay behind", base.Some(m.others))
+		f.Undecided("shm", ipcDecision+"host-objects", ownIPC, "it seems to use the host's %s, which would stay behind", base.Some(m.others))
 	case len(m.segments) == 0 && len(src.shm) > 0 && !src.tree.Inv.OwnIPCNS:
 		f.Refuse("shm", ownIPC, "process %s has System V shared memory and shares the host's IPC namespace", src.shm[0])
 	case len(m.segments) == 0:
@@ -118,7 +122,7 @@ func (src *Source) CheckSharers(w workload.Status) error {
 	return errors.Join(err, src.closedMemory())
 }
 
-// closedMemory warns of files in the host's /dev/shm that may be the tree's, and would stay.
+// closedMemory refuses to leave files in the host's /dev/shm that may be the tree's.
 func (src *Source) closedMemory() error {
 	if src.tree.Spec.Traits().OwnSharedMemory {
 		return nil
@@ -128,10 +132,8 @@ func (src *Source) closedMemory() error {
 	for _, file := range closed {
 		paths = append(paths, file.Path)
 	}
-	if len(paths) > 0 {
-		f := &src.tree.Findings
-		f.Warn("shm", "if it needs them, "+src.tree.Spec.AgainWith(paths), "its user has files that no process has open, which would stay behind: %s", base.Some(paths))
-	}
+	src.tree.Findings.UndecidedEach(src.tree.Spec, "shm", base.Stays, paths, "to take it along, "+src.tree.Spec.AgainWith(paths),
+		"its user has a file that no process has open, which would stay behind: %s")
 	return err
 }
 

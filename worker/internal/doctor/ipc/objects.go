@@ -182,14 +182,15 @@ func (src *Source) CheckObjects(f *base.Findings, o *engine.Options) {
 	case len(s.hostQueues) > 0:
 		f.Refuse("message queues", ownIPC, "process %s has the POSIX message queue %s open, which is its host's and would stay behind", s.hostQueues[0], s.hostQueues[0].What)
 	case len(s.closed) > 0:
-		f.Warn("message queues", "if it needs them, "+ownIPC, "its user has POSIX message queues among the host's, which would stay behind: %s", base.Some(s.closed))
+		f.UndecidedEach(src.tree.Spec, "message queues", ipcDecision, s.closed, "if it needs it, "+ownIPC,
+			"its user has a POSIX message queue among the host's, which would stay behind: %s")
 	}
 	if len(s.undo) > 0 {
-		f.Warn("semaphores", "if it relies on SEM_UNDO, move it with --mode cold",
+		f.Undecided("semaphores", ipcDecision+"SEM_UNDO", "if it relies on SEM_UNDO, move it with --mode cold",
 			"it has System V semaphores, and what the kernel has to undo for SEM_UNDO would be lost; that may concern %s", base.Who(s.undo))
 	}
 	if len(s.segments) > 0 {
-		f.Warn("shm", "if it needs a creator's rights, move it with --mode cold",
+		f.Undecided("shm", ipcDecision+"creators", "if it needs a creator's rights, move it with --mode cold",
 			"root would become the creator of what now has another creator than owner: %s", base.Some(s.segments))
 	}
 }

@@ -43,9 +43,9 @@ func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFa
 	}
 }
 
-// CheckFreeForStart warns, for a cold move, if the target has less memory free than the workload uses now.
+// CheckFreeForStart refuses, for a cold move, a target that has less memory free than the workload uses now.
 func CheckFreeForStart(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
 	if used := inv.Memory().Distinct; used > facts.MemoryFree {
-		f.Warn("memory", "free some, or choose another target", "%d MiB free, and it uses %d MiB on %s", facts.MemoryFree/base.Mebibyte, used/base.Mebibyte, inv.Host)
+		f.Undecided("memory", "memory:"+facts.Name, "free some, or choose another target", "%d MiB free, and it uses %d MiB on %s", facts.MemoryFree/base.Mebibyte, used/base.Mebibyte, inv.Host)
 	}
 }

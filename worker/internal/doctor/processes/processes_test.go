@@ -33,17 +33,17 @@ func TestEverySettingThatIsLostIsAFinding(t *testing.T) {
 	}
 	for want, s := range map[string]settings.Settings{
 		"": {},
-		"GO: the limits come along: memory.max=9":            limit("memory.max", "9"),
-		"GO warning: pids.max=9 would be lost":               limit("pids.max", "9"),
-		"GO warning: memory.zswap.writeback=0 would be lost": limit("memory.zswap.writeback", "0"),
-		"NO-GO: cpu.weight=9 would be lost":                  limit("cpu.weight", "9"),
-		"GO warning: cpuset.cpus=2-5 would be lost":          limit("cpuset.cpus", "2-5"),
-		"GO: threads stay bound to processors 1,3":           thread(settings.Thread{Processors: "1,3"}),
-		"GO warning: threads are bound":                      thread(settings.Thread{Processors: "3-4"}),
-		"GO warning: a process has the OOM score -5":         thread(settings.Thread{OOM: -5}),
-		"NO-GO: thread 7 runs under SCHED_DEADLINE":          thread(settings.Thread{Schedule: settings.Schedule{Policy: unix.SCHED_DEADLINE}}),
-		"GO warning: limits on devices":                      {Left: []string{"io.max=8:0 wbps=1"}},
-		"NO-GO: the rebuilt copy would take 3 MiB":           {Outgrows: 3 << 20},
+		"GO: the limits come along: memory.max=9":       limit("memory.max", "9"),
+		"NO-GO: pids.max=9 would be lost":               limit("pids.max", "9"),
+		"NO-GO: memory.zswap.writeback=0 would be lost": limit("memory.zswap.writeback", "0"),
+		"NO-GO: cpu.weight=9 would be lost":             limit("cpu.weight", "9"),
+		"NO-GO: cpuset.cpus=2-5 would be lost":          limit("cpuset.cpus", "2-5"),
+		"GO: threads stay bound to processors 1,3":      thread(settings.Thread{Processors: "1,3"}),
+		"GO warning: threads are bound":                 thread(settings.Thread{Processors: "3-4"}),
+		"GO warning: a process has the OOM score -5":    thread(settings.Thread{OOM: -5}),
+		"NO-GO: thread 7 runs under SCHED_DEADLINE":     thread(settings.Thread{Schedule: settings.Schedule{Policy: unix.SCHED_DEADLINE}}),
+		"GO warning: limits on devices":                 {Left: []string{"io.max=8:0 wbps=1"}},
+		"NO-GO: the rebuilt copy would take 3 MiB":      {Outgrows: 3 << 20},
 	} {
 		var f base.Findings
 		inv := workerapi.Inventory{Settings: checkSourceSettings(&f, &s)}

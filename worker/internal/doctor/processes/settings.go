@@ -122,13 +122,14 @@ func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasU
 	}
 }
 
-// checkLimits says which limits a cgroup of drover's can have here. It refuses to lose one that --limit has asked for.
+// checkLimits says which limits a cgroup of drover's can have here. The operator may accept to lose one, unless
+// --limit has asked for it.
 func checkLimits(f *base.Findings, inv workerapi.Inventory, r resources) {
 	asked, kept := settings.Asked(inv.Spec.Limits), settings.Limits{}
 	for _, file := range slices.Sorted(maps.Keys(inv.Settings.Limits)) {
 		value, controller := inv.Settings.Limits[file], settings.Controller(file)
 		have, isSet := map[string]settings.List{"cpuset.cpus": r.processors, "cpuset.mems": r.nodes}[file]
-		say := f.Warn
+		say := func(check, fix, format string, args ...any) { f.Undecided(check, "limit:"+file, fix, format, args...) }
 		if asked[file] != "" {
 			say = f.Refuse
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -63,7 +62,7 @@ func InspectConfiguration(ctx context.Context, tree *base.Tree) error {
 	return err
 }
 
-// checkContent warns of the directories that the tree's configuration names, and that do not move. staying is the part
+// checkContent refuses to leave the directories that the tree's configuration names. staying is the part
 // of that configuration which is in no volume.
 func checkContent(tree *base.Tree, h configuration.Host, staying []string) {
 	spec, roots := tree.Spec.WithFound(append(tree.Spec.Found(), tree.Inv.FoundDirs()...)), slices.Clone(staying)
@@ -73,11 +72,8 @@ func checkContent(tree *base.Tree, h configuration.Host, staying []string) {
 		}
 	}
 	dirs := slices.DeleteFunc(h.Content(roots), func(dir string) bool { _, has := base.VolumeOf(spec, dir); return has })
-	if len(dirs) > 0 {
-		f := &tree.Findings
-		f.Warn(configurationCheck, "see that the target has the same; or, for that to move along, "+tree.Spec.AgainWith(dirs),
-			"its configuration names %s, which stays behind", base.Some(dirs))
-	}
+	tree.Findings.UndecidedEach(tree.Spec, configurationCheck, base.Stays, dirs, "to take it along, "+tree.Spec.AgainWith(dirs),
+		"its configuration names %s, which stays behind")
 }
 
 // inspectConfiguration reads this host's files at the paths of the tree's configuration.
@@ -110,7 +106,8 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 	if dst.HasUnit() { // else CheckUnit has said that there is none
 		unit, newer := configuration.Compare(source.Unit, here.Unit)
 		if unit, upgraded = slices.DeleteFunc(unit, isCarried), append(upgraded, newer...); len(unit) > 0 {
-			f.Warn(configurationCheck, "compare `systemctl cat "+inv.Unit+"` on both hosts; copy what it needs, and run `systemctl daemon-reload`",
+			f.Undecided(configurationCheck, base.Differs+inv.Unit,
+				"compare `systemctl cat "+inv.Unit+"` on both hosts; copy what it needs, and run `systemctl daemon-reload`",
 				"%s would start with other settings here: %s", inv.Unit, differences(unit, inv.Host, f.Host))
 		}
 	}
@@ -119,7 +116,8 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 	}
 	switch {
 	case source.Truncated || here.Truncated:
-		f.Warn(configurationCheck, "compare them by hand, as with rsync -nci", "%s have too many files to compare all", base.Some(source.Own))
+		f.UndecidedEach(inv.Spec, configurationCheck, base.Uncompared, slices.Concat(source.Own, source.Others), "compare it by hand, as with rsync -nci",
+			"its settings have too many files to compare all, so %s may differ here")
 	case len(upgraded) > 0:
 		f.OK(configurationCheck, "these are unchanged files of other versions of their packages: %s", differences(upgraded, inv.Host, f.Host))
 	case comes: // the check of the start files names them
@@ -130,33 +128,31 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 	}
 }
 
-// checkChanges reports files that somebody has changed on one of the hosts. It refuses a package's service that was
-// configured only on its source.
+// checkChanges refuses settings that somebody has changed on one of the hosts, and that do not come along.
 func (dst *Target) checkChanges(f *base.Findings, inv workerapi.Inventory, changed []configuration.Difference) {
 	c := inv.Configuration
-	in := func(root string, d configuration.Difference) bool { return mounts.Below(root, d.Path) }
-	roots := slices.DeleteFunc(slices.Concat(c.Own, c.Others), func(root string) bool {
-		return !slices.ContainsFunc(changed, func(d configuration.Difference) bool { return in(root, d) })
-	})
-	own := slices.DeleteFunc(slices.Clone(changed), func(d configuration.Difference) bool {
-		return !slices.ContainsFunc(c.Own, func(root string) bool { return in(root, d) })
-	})
-	fix := "make " + strings.Join(roots, ", ") + " equal on both hosts"
-	roots = slices.DeleteFunc(roots, func(root string) bool { // a volume must exist
-		return !slices.ContainsFunc(c.Files, func(file workerapi.ConfigurationFile) bool {
-			return mounts.Below(root, file.Path) && file.Sum != "" && (!file.Link || file.Path != root)
-		})
-	})
-	if len(roots) > 0 {
-		fix += "; or, for that to move along, " + inv.Spec.AgainWith(roots)
+	for _, root := range slices.Concat(c.Own, c.Others) {
+		inRoot := slices.DeleteFunc(slices.Clone(changed), func(d configuration.Difference) bool { return !mounts.Below(root, d.Path) })
+		if len(inRoot) == 0 {
+			continue
+		}
+		fix := "make " + root + " equal on both hosts"
+		if existsOnSource(c, root) {
+			fix += "; or, for that to move along, " + inv.Spec.AgainWith([]string{root})
+		}
+		what := "a reload or restart here would load other settings"
+		if c.Packaged && dst.HasUnit() && slices.Contains(c.Own, root) && configuration.OnlyOnSource(inRoot) {
+			what = fmt.Sprintf("%s is configured only on %s, so a reload or restart here would load its package's defaults", inv.Unit, inv.Host)
+		}
+		f.Undecided(configurationCheck, base.Differs+root, fix, "%s: %s", what, differences(inRoot, inv.Host, f.Host))
 	}
-	if c.Packaged && dst.HasUnit() && configuration.OnlyOnSource(own) {
-		f.Refuse(configurationCheck, fix, "%s is configured only on %s, so a reload or restart here would load its package's defaults: %s",
-			inv.Unit, inv.Host, differences(own, inv.Host, f.Host))
-		f.List[len(f.List)-1].InPoints = true // a recovery with other settings is better than none
-		return
-	}
-	f.Warn(configurationCheck, fix, "a reload or restart here would load other settings: %s", differences(changed, inv.Host, f.Host))
+}
+
+// existsOnSource reports whether the source has files at root, which a volume needs.
+func existsOnSource(c *workerapi.Configuration, root string) bool {
+	return slices.ContainsFunc(c.Files, func(file workerapi.ConfigurationFile) bool {
+		return mounts.Below(root, file.Path) && file.Sum != "" && (!file.Link || file.Path != root)
+	})
 }
 
 func differences(all []configuration.Difference, source, target string) string {

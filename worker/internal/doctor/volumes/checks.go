@@ -23,7 +23,7 @@ func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
 			}
 		}
 		if len(writers) > 0 {
-			f.Warn("volumes", "stop it before the move, or run it as part of the service",
+			f.Undecided("volumes", "writer:"+v.dir, "stop it before the move, or run it as part of the service",
 				"volume %s is also written by %s, which stays here: the first file is %s", v.dir, base.Who(writers), writers[0].What)
 		}
 	}

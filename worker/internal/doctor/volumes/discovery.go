@@ -223,30 +223,29 @@ func checkKept(f *base.Findings, kept []string, users [][]use) {
 }
 
 // checkFound reports which directories move along, or why none does. A doubt refuses the move if it would separate the
-// tree from its files. Otherwise only the named volumes move, provided that the target has the tree's open files.
+// tree from its files. Otherwise the operator may accept that only the named volumes move.
 func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
 	for _, d := range r.Taken {
 		f.OK("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/base.Mebibyte, d.Why)
 	}
 	for _, d := range r.Left {
-		f.Warn("volumes", "see that the target has what the service needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
-			"%s"+staysHere+"%s", d.Path, d.Why)
+		f.Undecided("volumes", base.Stays+d.Path, "to take it along, "+inv.Spec.AgainWith([]string{d.Path}), "%s stays here: %s", d.Path, d.Why)
 	}
-	say := f.Warn
-	if r.Splits {
-		say = f.Refuse
-	}
+	const unsure = "drover is not sure of %s, and so takes no directory by itself: %s"
+	fix := nameVolumes(inv.Spec, discover.Paths(r.Doubts))
 	for _, d := range r.Doubts {
-		say("volumes", nameVolumes(inv.Spec, discover.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
+		if r.Splits {
+			f.Refuse("volumes", fix, unsure, d.Path, d.Why)
+		} else {
+			f.Undecided("volumes", base.Stays+d.Path, fix, unsure, d.Path, d.Why)
+		}
 	}
 }
 
-const staysHere = " stays here: "
-
-// DropStaying removes the warnings that a directory stays, for those that come along as start files or are compared.
+// DropStaying removes the findings that a directory stays, for those that come along as start files or are compared.
 func DropStaying(f *base.Findings, startFiles []string) {
 	f.List = slices.DeleteFunc(f.List, func(one workerapi.Finding) bool {
-		dir, _, is := strings.Cut(one.Detail, staysHere)
+		dir, is := strings.CutPrefix(one.Decision, base.Stays)
 		return is && slices.ContainsFunc(startFiles, func(root string) bool { return mounts.Below(root, dir) })
 	})
 }

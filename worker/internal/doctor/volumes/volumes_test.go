@@ -28,7 +28,7 @@ func TestWhatSharesAVolumesDirectoryIsSaid(t *testing.T) {
 		{"a mount below it", volumeFacts{mounts: []string{"/srv/db/wal (ext4)"}}, "NO-GO", "NO-GO", []string{"/srv/db/wal (ext4)"}},
 		{"a volume of its own that is mounted in it", volumeFacts{own: []string{"/srv/db/wal (ext4)"}}, "", "NO-GO", []string{"another one is mounted in it here: /srv/db/wal (ext4)"}},
 		{"who reads it", volumeFacts{users: []use{reader}}, "", "NO-GO", []string{"in use here by process 812 (rsync): /srv/db/wal/1"}},
-		{"who writes it", volumeFacts{users: []use{reader, writer}}, "GO warning", "NO-GO", []string{"by processes 812 (rsync), 813 (cron)"}},
+		{"who writes it", volumeFacts{users: []use{reader, writer}}, "NO-GO", "NO-GO", []string{"by processes 812 (rsync), 813 (cron)"}},
 		{"files", volumeFacts{content: extent{entries: 3, bytes: 5 << 20}}, "", "GO", []string{"/srv/db holds 3 files and directories, 5 MiB here", "come back when it leaves"}},
 		{"very many files", volumeFacts{content: extent{entries: MaxCounted, bytes: 1, more: true}}, "", "GO", []string{"more than 10000 files and directories, 1 bytes"}},
 		{"a file in its place", volumeFacts{notDir: true}, "", "NO-GO", []string{"/srv/db is not a directory here"}},

@@ -3,7 +3,6 @@ package capture
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -92,9 +91,6 @@ func (ca *Capturer) checkpoint(
 	c, options, err := ca.BeginCheckpoint(ctx, e, dir)
 	if err == nil {
 		defer c.Close()
-		if c.Undetected != nil {
-			report.Warning = fmt.Sprintf("it holds only the named volumes: %v → %s", c.Undetected, errs.NextOf(c.Undetected))
-		}
 		releaseChecks = c.Driver.Inspector.HoldChecks(ctx, ca.Log, r.Spec, r.Place.Cgroup)
 		defer releaseChecks()
 		hold, m, err = ca.DumpCheckpoint(ctx, e, c, options, final)
@@ -143,11 +139,9 @@ func (ca *Capturer) checkpoint(
 func (ca *Capturer) BeginCheckpoint(
 	ctx context.Context, e *registry.Entry, dir *snapshot.Dir,
 ) (c *snapshot.Checkpoint, options engine.Options, err error) {
-	r, undetected := ca.withFound(ctx, e.Record(), false)
-	if errs.KindOf(undetected) == errs.Refused {
-		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", undetected)
-	} else if undetected != nil {
-		return nil, options, undetected
+	r, err := ca.withFound(ctx, e.Record(), false)
+	if err != nil {
+		return nil, options, err
 	}
 	if options, err = ca.Dumper.Options(ctx, r); err != nil {
 		return nil, options, err
@@ -158,9 +152,7 @@ func (ca *Capturer) BeginCheckpoint(
 		return nil, options, err
 	}
 	s.CRIU = features.Version
-	if c, err = snapshot.BeginCheckpoint(ctx, s, dir); err == nil {
-		c.Undetected = undetected
-	}
+	c, err = snapshot.BeginCheckpoint(ctx, s, dir)
 	return c, options, err
 }
 
