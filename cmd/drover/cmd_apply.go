@@ -94,7 +94,7 @@ func (a *app) cmdApply() *cobra.Command {
 				return badUse(cmd, "%s defines no services: --grace is not for plans", args[0])
 			}
 		}
-		return cmp.Or(err, checkGrace(cmd, o.Grace))
+		return cmp.Or(err, checkGrace(cmd, &o.Grace))
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, file string) error {
 		if defines {

@@ -19,7 +19,7 @@ var (
 		short: "start a service that has ended",
 		long: `Starts a service that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. set/NAME, or a compose project's name, starts all members.
 
-Nothing happens if the service runs. To continue from a restore point instead, use drover recover.`,
+The command fails if the service does not come up, or crashes in its first second. Nothing happens if the service runs. To continue from a restore point instead, use drover recover.`,
 		example: `drover start job
 drover stop job && drover start job`,
 		exits: exits{
@@ -30,7 +30,11 @@ drover stop job && drover start job`,
 	pageRestart = page{
 		use:   "restart SERVICE",
 		short: "stop a service and start it again",
-		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A unit has its own stop timeout, and so has a container unless you give --grace. A service that has ended is only started. set/NAME restarts all members of a set; a compose project is stopped whole, and then started.`,
+		long: `Ends the service as drover stop does, and starts it again. Its memory and connections are lost. Its volumes, output and restore points stay. A service that has ended is only started.
+
+A program that does not end is left running, and the command fails; only --grace kills it. The command also fails if the service does not come back, or ends in its first second.
+
+set/NAME restarts all members of a set; a compose project is stopped whole, and then started.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -58,12 +62,7 @@ func (a *app) cmdRestart() *cobra.Command {
 		}
 		return a.showStarted(c.RestartWorkload(ctx, name, grace))
 	}))
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if !cmd.Flags().Changed("grace") {
-			grace = 0 // selects the service's own timeout
-		}
-		return checkGrace(cmd, grace)
-	}
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkGrace(cmd, &grace) }
 	addGrace(cmd, &grace)
 	return cmd
 }
@@ -82,12 +81,16 @@ func (a *app) showStarted(w api.Workload, err error) error {
 }
 
 func addGrace(cmd *cobra.Command, grace *time.Duration) {
-	configs.DurationVar(cmd.Flags(), grace, "grace", 10*time.Second, "time that a service has to end before SIGKILL")
+	configs.DurationVar(cmd.Flags(), grace, "grace", 0, "kill a service that has not ended after this time, and lose what it has not saved")
 }
 
-func checkGrace(cmd *cobra.Command, grace time.Duration) error {
-	if grace < 0 {
-		return badUse(cmd, "--grace %s is negative", grace)
+// checkGrace refuses a negative --grace. The cluster never kills for a grace of 0, so --grace 0s becomes the shortest time.
+func checkGrace(cmd *cobra.Command, grace *time.Duration) error {
+	if *grace < 0 {
+		return badUse(cmd, "--grace %s is negative", *grace)
+	}
+	if cmd.Flags().Changed("grace") {
+		*grace = max(*grace, time.Millisecond)
 	}
 	return nil
 }

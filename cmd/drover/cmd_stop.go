@@ -16,20 +16,21 @@ import (
 var pageStop = page{
 	use:   "stop SERVICE",
 	short: "terminate a service",
-	long: `A unit is stopped by systemd, with its own commands and timeout. A container gets its own stop signal and timeout. Any other service gets SIGTERM, and SIGKILL after 10 s.
+	long: `A unit is stopped by systemd, with its own commands. A container gets its own stop signal, and any other service SIGTERM. --signal sends that signal to the service's command instead.
 
-With --signal or --grace, a unit's or container's settings do not apply, and ExecStop= does not run: the service's command gets --signal, and every process that remains after --grace gets SIGKILL.
+A program has 90 s to end, or its own stop timeout if that is longer. If it does not, perhaps because it cannot save its data, the command fails and leaves it running. Only --grace and --signal KILL kill it, or a paused service.
 
 The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. set/NAME, or a compose project's name, stops all members.
 
-A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
+A command that runs as process 1, as with --no-init, receives a signal only if it has a handler for it. Without a handler for its stop signal it has nothing to save, and is killed.
 
 To pause a service instead, use drover checkpoint --final-state stopped.`,
 	example: `drover stop web
 drover stop cache --signal INT --grace 1m`,
 	exits: exits{
 		errs.NotFound: "there is no such service",
-		errs.Conflict: "the service is moving",
+		errs.Conflict: "the service is moving or paused",
+		errs.Failed:   "the service has not ended, and runs on",
 	},
 }
 
@@ -39,14 +40,12 @@ func (a *app) cmdStop() *cobra.Command {
 	var signal int
 	cmd := a.command(pageStop, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if !cmd.Flags().Changed("signal") && !cmd.Flags().Changed("grace") {
-			grace = 0 // with signal 0, this selects the service's own settings
-			return nil
+		if cmd.Flags().Changed("signal") {
+			if signal, err = parseSignal(name); err != nil {
+				return badUse(cmd, "--signal: %s", err)
+			}
 		}
-		if signal, err = parseSignal(name); err != nil {
-			return badUse(cmd, "--signal: %s", err)
-		}
-		return checkGrace(cmd, grace)
+		return checkGrace(cmd, &grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		if set, err := c.setToChange(ctx, name); err != nil {
@@ -68,7 +67,7 @@ func (a *app) cmdStop() *cobra.Command {
 		}
 		return a.Show(render.Workload(w))
 	})
-	cmd.Flags().StringVar(&name, "signal", "TERM", "signal to send first, by name or number")
+	cmd.Flags().StringVar(&name, "signal", "", "signal to send instead of the service's own way to stop, by name or number")
 	addGrace(cmd, &grace)
 	return cmd
 }

@@ -99,7 +99,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		if err := e.check(cmd); err != nil {
 			return err
 		}
-		return checkGrace(cmd, o.Grace)
+		return checkGrace(cmd, &o.Grace)
 	}
 	e.flags = cmd.Flags()
 	e.flags.StringArrayVar(&e.env, "env", nil, "variable to set, as KEY=value, or KEY to copy it from your environment (repeatable)")

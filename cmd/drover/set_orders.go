@@ -132,8 +132,8 @@ func (a *app) restartSet(ctx context.Context, c *cluster, set render.Set, grace 
 	return a.startSet(ctx, c, set)
 }
 
-// restartEach has each member restarted by its manager, so that a unit stops by its own command and timeout. All orders go
-// out at once, because systemd keeps to After= only among the jobs that it has.
+// restartEach restarts each member. All orders go out at once, because their host keeps to the units' After= only among
+// the restarts that it knows of.
 func (a *app) restartEach(ctx context.Context, c *cluster, set render.Set, grace time.Duration) error {
 	var restarts errgroup.Group
 	for _, w := range meantToRun(set) {

@@ -75,8 +75,8 @@ type Coordinator interface {
 	// Run records a workload and starts or adopts it on the named host, or on the one with the most free capacity. It returns
 	// when the tree runs.
 	Run(ctx context.Context, req RunRequest) (Workload, error)
-	// Stop sends a workload's tree a signal (default SIGTERM), then SIGKILL after grace (default 10 s), and waits until
-	// it has exited. If both are 0, a unit or container is stopped as its manager would stop it.
+	// Stop asks a workload's program to end, with signal or else in its own way, and waits until it has. With a grace it is
+	// killed after that time. Without one, a program that does not end is left running, and that is an error.
 	Stop(ctx context.Context, name string, signal int, grace time.Duration) (Workload, error)
 	// Remove deletes a workload and its remains on all hosts. Given a host other than the owner, it deletes only the
 	// remains there. Volume files that may be the last copy are kept unless their host is named with Force.

@@ -32,8 +32,8 @@ type Worker interface {
 
 	// Start starts or adopts spec's tree and returns when it runs.
 	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
-	// Stop ends the tree: signal (0: SIGTERM), then SIGKILL after grace (0: 10 s). The workload stays listed as exited.
-	// If both are 0, a unit or container is stopped as its manager would stop it.
+	// Stop asks the program to end, with signal or else in its own way. With a grace it is killed after that time. Without
+	// one, a program that does not end is left running, and that is an error. The workload stays listed as exited.
 	Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error)
 	// Remove forgets an exited workload and its files; force stops it first.
 	Remove(ctx context.Context, name string, force bool) error

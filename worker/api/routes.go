@@ -39,7 +39,7 @@ type Calls interface {
 	// DrillSet is Worker.Drill for the members of a set, whose copies reach each other. The reports are in the request's
 	// order.
 	DrillSet(ctx context.Context, req SetDrill) ([]DrillReport, error)
-	// Restart ends a running tree, through its service manager if it has one, and returns when the next one runs or has
+	// Restart ends a running tree as Stop does, and returns when the next one has lasted a second or has
 	// failed. The epoch stays. It fails with errs.Refused if nothing knows how to start the tree.
 	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)
 	// Update replaces a workload's spec by the result of Spec.Updated, and restarts a tree that cannot take the change.

@@ -9,10 +9,8 @@ import (
 	"drover/internal/wait"
 )
 
-const (
-	updateTrial = 5 * time.Second  // a host returns to the earlier spec if a new command fails at once
-	finishGrace = 10 * time.Second // matters only if the host has just done that
-)
+// updateTrial is how long a host may take to return to the earlier spec if a new command fails at once.
+const updateTrial = 7 * time.Second
 
 // Ahead reports whether a workload's owner has taken an update that the record lacks, because its answer was lost or the
 // leader has changed. Such a workload cannot move.
@@ -59,7 +57,7 @@ func (f UpdateFinisher) finishOne(name string) error {
 	next, ahead, err := f.ask(ctx, name)
 	if ahead {
 		f.l.node.Log.Info("finishing an interrupted update", "workload", name)
-		_, err = f.l.update(ctx, name, next, finishGrace, false)
+		_, err = f.l.update(ctx, name, next, 0, false)
 	}
 	return err
 }

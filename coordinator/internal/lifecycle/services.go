@@ -86,15 +86,28 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 		return api.Workload{}, err
 	}
 	out, err := l.Order(ctx, w, "start", func(workerapi.Calls) (workload.Status, error) { return host.StartAgain(ctx, name, w.Epoch) })
-	return out, started(out, err)
+	return out, started(out, st.End, err)
 }
 
-// started returns err, or else an error if the tree that an order was to start has failed.
-func started(w api.Workload, err error) error {
-	if end := w.Status.End; err == nil && end.Failed() {
-		return errs.New(errs.Failed, "%s %s on %s", w.Name, end, w.Owner).WithNext("%s", workload.WhereCauseIs(w.Spec, end, w.Owner))
+// started returns err, or else an error unless an order has brought a workload back. One that has finished with code 0
+// has come back. before is how it had ended before the order, or nil.
+func started(w api.Workload, before *workload.End, err error) error {
+	end, last := w.Status.End, w.Status.Last
+	if end == nil && last.Failed() && !last.Same(before) { // its policy has started it once more
+		end = last
 	}
-	return err
+	switch {
+	case err != nil, end == nil:
+		return err
+	case end.Failed():
+		return errs.New(errs.Failed, "%s %s on %s", w.Name, end, w.Owner).WithNext("%s", workload.WhereCauseIs(w.Spec, end, w.Owner))
+	case end.Cause == workload.Finished && !(end.Restarting && end.Same(before)):
+		return nil
+	case end.Restarting:
+		return errs.New(errs.Timeout, "%s has not come up on %s yet", w.Name, w.Owner).
+			WithNext("drover show %s says when it has; %s", w.Name, w.Spec.WhereOutputIs(w.Owner))
+	}
+	return errs.New(errs.Failed, "%s does not run on %s: it %s", w.Name, w.Owner, end).WithNext("%s", w.Spec.WhereOutputIs(w.Owner))
 }
 
 // StartBooted starts the workloads that a rebooted host asks to start again, if life.MayStart allows it. It does not
@@ -134,7 +147,7 @@ func (l *Lifecycle) Restart(ctx context.Context, name string, grace time.Duratio
 		return api.Workload{}, failedOn("restart", w, err)
 	}
 	out, err := l.restarted(ctx, w, st)
-	return out, started(out, err)
+	return out, started(out, nil, err)
 }
 
 // restarted records who has asked for the restart that has led to st, and returns the workload.
@@ -210,7 +223,7 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 		return nil, err
 	}
 	defer free()
-	ctx, cancel := context.WithTimeout(ctx, grace+2*settleLimit)
+	ctx, cancel := context.WithTimeout(ctx, grace+4*settleLimit) // two stops and two starts, if the new spec fails
 	defer cancel()
 	st, err := host.Update(ctx, next, w.Epoch, grace)
 	if err != nil {

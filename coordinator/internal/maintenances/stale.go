@@ -167,7 +167,7 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 	stale, err := ms.staleOn(ctx, w.Host)
 	if err == nil && len(stale[w.Name]) > 0 {
 		if err = ms.node.Fresh(ctx); err == nil {
-			_, err = ms.lifecycle.Restart(ctx, w.Name, graceOf(now.Spec))
+			_, err = ms.lifecycle.Restart(ctx, w.Name, 0)
 		}
 	}
 	after, unsteady := ms.awaitSteady(ctx, w, steadyFor)
@@ -178,15 +178,6 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 		return end(api.StaleFailed, "%v", cmp.Or(err, unsteady))
 	}
 	return end(api.StaleRestarted, "")
-}
-
-// graceOf returns how long a workload has to save its data in a restart. A command that drover runs under an init gets
-// as long as in a host shutdown. Others get 0, which for a service selects its own stop timeout.
-func graceOf(s workload.Spec) time.Duration {
-	if s.Traits().Sandboxed && s.Init { // without an init it may never get the signal
-		return 90 * time.Second
-	}
-	return 0
 }
 
 // awaitSteady returns a workload's status once the same tree has been alive for steadyPeriod. It fails if the tree ends

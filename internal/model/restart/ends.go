@@ -49,6 +49,9 @@ func (e TreeEnded) next(was State) (State, Action) {
 	if s.StopPending && s.StopReason == "" && s.Tree == workload.Exited {
 		end = s.restartAfterLateStop(end)
 	}
+	if s.Managed && s.RestartOrdered { // the rest of the restart is an ordinary start by its manager
+		s.StopReason, s.RestartOrdered, s.StartDue, end.Restarting = "", false, true, true
+	}
 	s.End, s.StopPending = &end, false
 	if !s.Managed && s.Armed() {
 		end.Restarting, s.Delay = true, workload.NextDelay(s.Delay, e.Ran)
@@ -132,8 +135,8 @@ func (s State) orderedEnd(at time.Time) workload.End {
 	return end
 }
 
-// restartAfterLateStop schedules another tree for one that obeyed a cold move's stop only after the move was rolled
-// back. It returns the corrected end.
+// restartAfterLateStop schedules another tree for one that obeyed a stop only after that was given up.
+// It returns the corrected end.
 func (s *State) restartAfterLateStop(end workload.End) workload.End {
 	if !end.Failed() || s.Exit.Ordinary(syscall.SIGTERM) {
 		end = workload.End{Cause: workload.Restarted, At: end.At}
@@ -161,6 +164,8 @@ func (m ManagerStatus) explain(s State, end workload.End) workload.End {
 	switch {
 	case m.Failure == "watchdog", m.Failure == "oom-kill":
 		end.Cause, end.Detail = workload.Crashed, m.Failure
+	case !coming && m.Failure != "" && m.isOfLaterRun(s.Exit, end):
+		end = StartFailed{At: end.At, Why: m.Failure}.end()
 	case m.StopOrdered && coming, coming && !m.AutoRestarted && perhapsTold && (m.Up || !m.Policy.Restarts(exit)):
 		end = workload.End{Cause: workload.Restarted, At: end.At}
 		if killed {

@@ -81,3 +81,32 @@ func (m ManagerStatus) restarts(s State, end workload.End) bool {
 	}
 	return s.StartDue || m.Up || m.Starting || m.Undecided && !m.StopOrdered && end.Cause != workload.StoppedBy && m.Policy.Restarts(exit)
 }
+
+// orderly reports whether an exit is known to be how programs end when they are told to.
+func (e Exit) orderly() bool { return e.Ordinary(unix.SIGTERM) || e.Ordinary(unix.SIGINT) }
+
+// isOfLaterRun reports whether m.Failure and m.Exit are about a run after the tree that came to that end and exit. The
+// times alone cannot tell: end.At is when drover noticed the exit, which may be after the next run has failed.
+func (m ManagerStatus) isOfLaterRun(exit Exit, end workload.End) bool {
+	differs := m.Exit.Known && !m.Exit.orderly() || !m.Exit.Known && !m.StopOrdered // systemd forgets the exit at a start
+	return exit.orderly() && (m.Began.After(end.At) || differs && m.Failure != "timeout")
+}
+
+// failedStart returns why the start after a tree's end has failed, or "". s is the state of a service without a tree.
+func (m ManagerStatus) failedStart(s State) string {
+	why := m.Failure
+	if !s.IsUnit && m.Exit.Known && !m.Exit.orderly() && !m.HasProcess { // a container's manager has no word for that
+		why = cmp.Or(why, m.Exit.String())
+	}
+	expected := s.End.Restarting && !m.Starting && !m.HasProcess
+	switch {
+	case s.End.Failed():
+		// It keeps its cause, unless that is only the signal with which a restart has ended it.
+		if s.Exit.Signal == int(unix.SIGTERM) && s.End.Detail == s.Exit.String() && !m.Starting && m.isOfLaterRun(s.Exit, *s.End) {
+			return why
+		}
+	case expected, m.Began.After(s.End.At), s.End.Cause != workload.HostDown && m.isOfLaterRun(s.Exit, *s.End):
+		return why
+	}
+	return ""
+}

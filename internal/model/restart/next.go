@@ -43,7 +43,7 @@ func Is[T any](v T) Answer[T] { return Answer[T]{v, true} }
 //	ends.go    TreeEnded
 //	boot.go    ServiceInspected, WorkerRestarted, LostInReboot, HostBooted
 //	starts.go  Tick, ManagerPolled, StartFailed, Rearmed
-//	orders.go  StartOrdered, StopOrdered, Retired, PolicyChanged, MovedIn, MovedOn, RolledBack, ColdRolledBack
+//	orders.go  StartOrdered, StopOrdered, StopFailed, Retired, PolicyChanged, MovedIn, MovedOn, RolledBack, ColdRolledBack
 type Event interface {
 	next(State) (State, Action)
 }

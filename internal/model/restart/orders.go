@@ -37,6 +37,18 @@ func (e StopOrdered) next(s State) (State, Action) {
 	return s, Nothing
 }
 
+// StopFailed says that an order to stop or restart a tree is given up, and the tree lives on. It leads to Save.
+type StopFailed struct {
+	MayStillEnd bool // the program was told to stop; if it does so after all, another follows
+}
+
+func (e StopFailed) next(s State) (State, Action) {
+	s.StopReason, s.RestartOrdered, s.NextSpec = "", false, nil
+	s.StopPending = s.StopPending || e.MayStillEnd
+	s.RequestRearm()
+	return s, Save
+}
+
 // Retired says that this host must not start an ended workload until StartOrdered. It leads to Nothing if that holds
 // already, to Save for a command, and to DisarmAndStop for a service. Once that is done, the caller sets StaysDown.
 type Retired struct {

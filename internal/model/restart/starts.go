@@ -77,8 +77,12 @@ func (e ManagerPolled) next(was State) (State, Action) {
 	default:
 		m.Starting = true
 	}
-	if m.Failure != "" && !due && !tooEarly && m.Began.After(end.At) && !end.Failed() {
-		end = StartFailed{At: m.Began, Why: m.Failure}.end()
+	if why := m.failedStart(s); why != "" && !due && !tooEarly {
+		at := e.Now // a later time than the last end's tells the two apart
+		if m.Began.After(end.At) {
+			at = m.Began
+		}
+		end = StartFailed{At: at.UTC(), Why: why}.end()
 	}
 	if s.Tree == workload.Lost && !s.Rebooted { // the host is still shutting down
 		return was, Nothing

@@ -24,10 +24,10 @@ type State struct {
 
 	// StopReason is set from the moment that drover begins to end the tree on purpose, until another tree starts.
 	StopReason string
-	// RestartOrdered says that a command starts again whatever its policy, with NextSpec unless that is nil.
+	// RestartOrdered says that the workload starts again whatever its policy, with NextSpec unless that is nil.
 	RestartOrdered bool
 	NextSpec       *workload.Spec
-	// StopPending says that a cold move has told the tree to stop, and was rolled back while the tree still lived.
+	// StopPending says that an order or a cold move has told the tree to stop, and has failed because it lived on.
 	StopPending bool
 
 	Delay       time.Duration // between End and the restart of a command

@@ -130,7 +130,7 @@ func TestAContainerThatIsBeingStoppedIsNotReleasedWithItsBlock(t *testing.T) {
 	var stop sync.WaitGroup
 	defer stop.Wait()
 	stop.Go(func() {
-		if a := s.Ask(t, "stop", "db", "--grace", "1m"); a.Code != 0 {
+		if a := s.Ask(t, "stop", "db", "--signal", "TERM", "--grace", "1m"); a.Code != 0 {
 			t.Errorf("the stop: %+v", a)
 		}
 	})

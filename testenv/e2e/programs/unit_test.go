@@ -220,7 +220,7 @@ func forgottenUnitIsItsManagersAgain(t *testing.T, s *fixture.Cluster) {
 	refusesStart(t, s)
 	s.Do(t, "start", "beats")
 	s.Do(t, "stop", "beats", "--grace", "5s")
-	if done := on(t, s.Alpha, "cat /srv/done"); done != "stop\nstart" {
+	if done := on(t, s.Alpha, "cat /srv/done"); done != "stop\nstart\nstop" {
 		t.Errorf("after a stop with --grace, systemd has done %q", done)
 	}
 	refusesStart(t, s)

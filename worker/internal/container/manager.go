@@ -3,7 +3,6 @@ package container
 import (
 	"context"
 	"io"
-	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -49,8 +48,6 @@ type Runner interface {
 	StartDisarmed(ctx context.Context, id string) error
 	// Stop ends a container. A missing container is not an error.
 	Stop(ctx context.Context, id string) error
-	// Restart ends a container and starts it again. A grace of 0 selects the container's own stop timeout.
-	Restart(ctx context.Context, id string, grace time.Duration) error
 
 	// Disarm saves the container's restart policy and turns it off, so that no exit or boot starts the container again.
 	Disarm(ctx context.Context, id string) error

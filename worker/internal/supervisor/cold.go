@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
@@ -101,7 +100,7 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 	if s.Manager == systemdName {
 		return withUnit(ctx, s.Name, func(_ *dbus.Conn, u unit) error {
 			switch {
-			case !u.known || u.masked || strings.HasPrefix(u.file, "/run/systemd/transient/"):
+			case u.lacksFile():
 				return refuse("is transient, masked or without a file, and could not be started again", "give it a file in "+units)
 			case !u.active && (u.state != "deactivating" || u.main == 0): // a program may announce a stop, and then refuse it
 				return refuse("does not run the service, and could not stop it", "see `systemctl status "+s.Name+"`")

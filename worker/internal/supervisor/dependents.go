@@ -58,6 +58,19 @@ func dependents(ctx context.Context, c *dbus.Conn, name string, first ...string)
 	return found, nil
 }
 
+// BoundUnits returns the active units that systemd stops whenever the service ends, whatever has ended it.
+func (s Service) BoundUnits(ctx context.Context) ([]string, error) {
+	if s.unit() == "" {
+		return nil, nil
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return dependents(ctx, c, s.unit(), "BoundBy", "PropagatesStopTo")
+}
+
 // StoppedWith returns a unit whose stop systemd has passed on to the service, or "". ended is when the service's tree
 // ended.
 func (s Service) StoppedWith(ctx context.Context, ended time.Time) (name string) {

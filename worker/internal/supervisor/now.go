@@ -165,20 +165,6 @@ func ContainerIn(group string) string {
 
 var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
 
-// Restart has the manager stop the service by its own commands and start it again. It returns once the order is given.
-func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
-	if name := s.unit(); name == "" {
-		err = managers.For(s.Manager).Runner.Restart(ctx, s.Name, grace)
-	} else {
-		err = withUnit(ctx, name, func(c *dbus.Conn, _ unit) error {
-			_ = c.ResetFailedUnitContext(ctx, name) // an operator's restarts do not count towards the start limit
-			_, err := c.RestartUnitContext(ctx, name, "replace", nil)
-			return err
-		})
-	}
-	return errs.Wrap(err, "restart %s", s)
-}
-
 // Enable makes this host's boots start a unit, as `systemctl add-wants multi-user.target` does, unless they do so
 // already. `systemctl disable` undoes it.
 func (s Service) Enable(ctx context.Context) error {

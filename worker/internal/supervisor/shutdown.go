@@ -15,23 +15,34 @@ import (
 	"drover/worker/internal/container/managers"
 )
 
-// A manager kills a program that does not stop in time. A cold move must not, because the program may have data that it
-// could not save. So the stop is taken apart: BeginStop, a wait by the caller, and FinishStop once the program has ended.
+// A manager kills a program that does not stop in time. drover must not, because the program may have data that it could
+// not save. So the stop is taken apart: BeginStop, a wait by the caller, and the manager's rest once the program has ended.
 
 // Stopping is what a manager says of a service that is to stop.
 type Stopping struct {
 	Signal unix.Signal   // the signal that asks the program to stop
 	Limit  time.Duration // the service's own stop timeout, 0 if it has none
-	// Busy says that the manager is stopping the service, and has a timeout of its own. GaveUp says that the timeout
-	// has passed, or the stop has finished.
+	// Busy says that the manager is stopping the service, and has a timeout of its own. GaveUp says that the stop
+	// has failed or timed out.
 	Busy, GaveUp bool
+	// Underway says that systemd is stopping the unit or has a job for it, and Down that the unit is inactive or failed.
+	Underway, Down bool
+	Rest           Rest
 
 	bySignal  bool   // the manager would do nothing but send Signal to the main process
-	waitsAll  bool   // the manager waits for all of its processes
 	result    string // systemd's Result=, "" for success
 	exit      Exit   // of its main process
 	failedCmd string // a command of its stop that has failed
 }
+
+// Rest is what a unit's KillMode= means for its processes other than the main one.
+type Rest int
+
+const (
+	RestStays    Rest = iota // they outlive the unit
+	RestIsTold               // they get the stop signal too, so each may have data to save
+	RestIsKilled             // the main process answers for them, and they are killed once it has ended
+)
 
 // Stopping asks the service's manager how it stops the service, and how far a stop has come.
 func (s Service) Stopping(ctx context.Context) (Stopping, error) {
@@ -55,12 +66,20 @@ func (s Service) Stopping(ctx context.Context) (Stopping, error) {
 // stoppingOf reads a Stopping from a unit's properties (org.freedesktop.systemd1(5)).
 func stoppingOf(general, service map[string]any) (st Stopping) {
 	signal, _ := service["KillSignal"].(int32)
-	st.Signal, st.exit, st.waitsAll = cmp.Or(unix.Signal(signal), unix.SIGTERM), exitOf(service), service["KillMode"] == "control-group"
+	st.Signal, st.exit = cmp.Or(unix.Signal(signal), unix.SIGTERM), exitOf(service)
+	switch service["KillMode"] {
+	case "control-group":
+		st.Rest = RestIsTold
+	case "mixed":
+		st.Rest = RestIsKilled
+	}
 	if limit, _ := service["TimeoutStopUSec"].(uint64); limit < math.MaxInt64/1000 {
 		st.Limit = time.Duration(limit) * time.Microsecond
 	}
-	state := general["ActiveState"]
-	st.Busy, st.GaveUp = state == "deactivating" && st.Limit != 0, state == "inactive" || state == "failed"
+	var u unit
+	u.inspectRun(general, service)
+	st.Busy, st.GaveUp = u.state == "deactivating" && st.Limit != 0, u.state == "failed"
+	st.Underway, st.Down = u.state == "deactivating" || u.hasJob, u.state == "inactive" || u.state == "failed"
 	if result, _ := service["Result"].(string); result != "success" {
 		st.result = result
 	}
@@ -83,7 +102,7 @@ func (st Stopping) unclean(left bool) string {
 	switch {
 	case st.failedCmd != "":
 		return "its stop command " + st.failedCmd + " has failed"
-	case st.result == "timeout", left && st.waitsAll:
+	case st.result == "timeout", left && st.Rest == RestIsTold:
 		return "its stop has timed out"
 	case st.result == "": // systemd has applied SuccessExitStatus=
 		return ""
@@ -95,23 +114,19 @@ func (st Stopping) unclean(left bool) string {
 	return st.exit.String()
 }
 
-// BeginStop asks a service that was disarmed by DisarmCold to stop, in such a way that nothing kills it. st is the
-// result of s.Stopping, processes is the number of the service's processes, and signalRoot signals its root process.
-func (s Service) BeginStop(ctx context.Context, st Stopping, processes int, signalRoot func(unix.Signal) error) error {
-	if s.Manager != systemdName {
-		return signalRoot(st.Signal)
+// BeginStop asks a plain unit to stop. After DisarmCold or DisarmForStop nothing kills it. st is the result of s.Stopping,
+// and processes is the number of the unit's processes.
+func (s Service) BeginStop(ctx context.Context, st Stopping, processes int) error {
+	if !st.bySignal || processes > 1 && st.Rest == RestIsTold {
+		return s.OrderStop(ctx)
 	}
 	c, err := connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if st.bySignal && (processes == 1 || !st.waitsAll) { // the unit then stays active if its program refuses
-		err = c.KillUnitWithTarget(ctx, s.Name, dbus.Main, int32(st.Signal))
-	} else {
-		_, err = c.StopUnitContext(ctx, s.Name, "replace", nil)
-	}
-	return errs.Wrap(err, "stop %s", s)
+	// Without a job, the unit stays active if its program refuses.
+	return errs.Wrap(c.KillUnitWithTarget(ctx, s.Name, dbus.Main, int32(st.Signal)), "stop %s", s)
 }
 
 // FinishStop lets the manager complete the stop of a service whose root process has ended. It returns why the stop was

@@ -7,6 +7,7 @@
 //	registry   each workload's lock, record and status
 //	attached   the start files and jobs that follow a workload
 //	signals    signals for a tree's processes
+//	stops      asking a program to end, without killing it
 //	keepers    the helper process that watches each tree
 //	services   whether systemd, docker or podman may start a workload
 //	follow     the end of a tree, and the start of the next

@@ -42,6 +42,7 @@ type step struct {
 	Dir       string               `json:"dir,omitempty"`
 	Signal    int                  `json:"signal,omitempty"`
 	Grace     time.Duration        `json:"grace,omitempty"`
+	Limit     time.Duration        `json:"limit,omitempty"` // of a stop without a grace
 	Force     bool                 `json:"force,omitempty"`
 	Keep      bool                 `json:"keep,omitempty"`
 	Pid       int                  `json:"pid,omitempty"`
@@ -127,7 +128,14 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 			<-e.Exited()
 		}
 		o.Status = e.Status()
+	case "restart":
+		h.orders.StopLimit = s.Limit
+		o.Status, err = h.Restart(ctx, s.Name, s.Grace)
+	case "update":
+		h.orders.StopLimit = s.Limit
+		o.Status, err = h.Update(ctx, s.Spec, s.Epoch, s.Grace)
 	case "stop":
+		h.orders.StopLimit = s.Limit
 		o.Status, err = h.Stop(ctx, s.Name, s.Signal, s.Grace)
 	case "rm":
 		err = h.Remove(ctx, s.Name, s.Force)

@@ -26,7 +26,7 @@ type Cluster interface {
 // Options say how steps are taken.
 type Options struct {
 	DryRun bool
-	Grace  time.Duration // for a tree that is restarted
+	Grace  time.Duration // after which a tree that is restarted is killed; 0 for never
 }
 
 // The results of a step.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -289,29 +288,16 @@ func (d manager) StartDisarmed(ctx context.Context, id string) error {
 
 // Stop implements container.Runner.
 func (d manager) Stop(ctx context.Context, id string) error {
-	if err := d.end(ctx, id, "/stop", 0); !container.IsMissing(err) {
-		return err
-	}
-	return nil
-}
-
-// Restart implements container.Runner.
-func (d manager) Restart(ctx context.Context, id string, grace time.Duration) error {
-	return d.end(ctx, id, "/restart", grace)
-}
-
-// end makes a call that waits for the container's program to exit. A grace of 0 is the container's own.
-func (d manager) end(ctx context.Context, id, verb string, grace time.Duration) error {
 	i, err := d.inspect(ctx, id)
-	if err != nil {
-		return err
+	if err == nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Timeout+time.Duration(max(0, i.Config.StopTimeout))*time.Second)
+		defer cancel()
+		err = dockerapi.Call(ctx, http.MethodPost, containerAt(id, "/stop"), nil, nil)
 	}
-	if grace > 0 {
-		verb += fmt.Sprint("?t=", int(grace.Round(time.Second).Seconds()))
+	if container.IsMissing(err) {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Timeout+max(grace, time.Duration(i.Config.StopTimeout)*time.Second))
-	defer cancel()
-	return dockerapi.Call(ctx, http.MethodPost, containerAt(id, verb), nil, nil)
+	return err
 }
 
 type dockerImage struct {

@@ -18,7 +18,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"drover/internal/durable"
 	"drover/internal/errs"
@@ -213,7 +212,6 @@ func (manager) Names(context.Context) (map[string]string, error) { return map[st
 var errOnlyMoves = errs.New(errs.Refused, "drover only moves the containers of a pod live, and Kubernetes does all else").WithNext("use kubectl")
 
 func (manager) StartDisarmed(context.Context, string) error              { return errOnlyMoves }
-func (manager) Restart(context.Context, string, time.Duration) error     { return errOnlyMoves }
 func (manager) SaveImage(context.Context, string, io.Writer) error       { return errOnlyMoves }
 func (manager) LoadImage(context.Context, string, io.Reader) error       { return errOnlyMoves }
 func (manager) Layers(context.Context, string, string) ([]string, error) { return nil, errOnlyMoves }

@@ -239,6 +239,11 @@ func (p manager) Rearm(ctx context.Context, id string) (string, error) {
 	if err := p.unblock(ctx, i.container()); err != nil {
 		return "", err
 	}
+	if i.State.Status == "initialized" && i.isHalfway() && !i.runsUnnoted() { // podman has missed its end too, and could not update it
+		if err := p.Stop(ctx, id); err != nil {
+			return "", err
+		}
+	}
 	restart, err := startguard.RestorePolicy(i.StaticDir, i.State.StoppedByUser, func(policy string) error { return p.update(ctx, i, "--restart="+policy) })
 	return restart, errors.Join(err, p.startHealthTimer(ctx, i))
 }

@@ -17,15 +17,18 @@ import (
 // podman notes a start or a stop only after its runtime has acted. If it is killed in between, the container runs and
 // podman says that it does not. So these commands are never interrupted, and podman's word alone is not taken.
 
+// isHalfway reports whether podman's start or stop of the container has not ended.
+func (i podmanContainer) isHalfway() bool {
+	if i.State.Status == "initialized" {
+		_, err := os.Stat(filepath.Join("/run", filepath.Base(i.OCIRuntime), i.ID, "exec.fifo"))
+		return err != nil // otherwise the runtime still waits for the start
+	}
+	return i.State.Status == "stopping"
+}
+
 // runsUnnoted reports whether the container runs although podman's start or stop of it has not ended.
 func (i podmanContainer) runsUnnoted() bool {
-	switch i.State.Status {
-	case "stopping":
-	case "initialized":
-		if _, err := os.Stat(filepath.Join("/run", filepath.Base(i.OCIRuntime), i.ID, "exec.fifo")); err == nil {
-			return false // the runtime still waits for the start
-		}
-	default:
+	if !i.isHalfway() {
 		return false
 	}
 	first, err := proc.Stat(i.State.Pid)
@@ -72,25 +75,6 @@ func (p manager) StartDisarmed(ctx context.Context, id string) error {
 func (p manager) Stop(ctx context.Context, id string) error {
 	c, _ := p.Inspect(ctx, id) // a missing one has no timeout
 	return p.toItsEnd(ctx, podmanTime+c.StopTimeout, "container", "stop", "--ignore", id)
-}
-
-// Restart implements container.Runner.
-func (p manager) Restart(ctx context.Context, id string, grace time.Duration) error {
-	i, err := inspect[podmanContainer](ctx, "container", id)
-	if err != nil {
-		return err
-	}
-	args, limit := []string{id}, podmanTime+max(grace, time.Duration(i.Config.StopTimeout)*time.Second)
-	if grace > 0 {
-		args = []string{"--time", strconv.Itoa(int(grace.Round(time.Second).Seconds())), id}
-	}
-	if !i.runsUnnoted() {
-		return p.toItsEnd(ctx, limit, append([]string{"container", "restart"}, args...)...)
-	}
-	if err := p.toItsEnd(ctx, limit, append([]string{"container", "stop"}, args...)...); err != nil { // podman's restart would not
-		return err
-	}
-	return p.Start(ctx, id)
 }
 
 // Names implements container.Runner.

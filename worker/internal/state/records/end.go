@@ -15,11 +15,11 @@ type Between struct {
 	// Stopping says why drover is ending the tree on purpose, such as ByOrder. It is set from the moment that drover
 	// begins to do so until the next tree starts.
 	Stopping string `json:"stopping,omitempty"`
-	// Again says that drover starts the command again whatever its policy, because somebody has asked for a restart.
+	// Again says that drover has the workload started again whatever its policy, because somebody has asked for a restart.
 	// NextSpec is the spec to try at the restart, if it differs from the present spec.
 	Again    bool           `json:"again,omitempty"`
 	NextSpec *workload.Spec `json:"next_spec,omitempty"`
-	// StopPending says that a cold move has told the tree to stop, and was rolled back while the tree was still alive.
+	// StopPending says that an order or a cold move has told the tree to stop, and has failed because it lived on.
 	// If the tree ends after all, a new one is started.
 	StopPending bool `json:"stop_pending,omitempty"`
 	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.

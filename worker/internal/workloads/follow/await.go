@@ -2,8 +2,10 @@ package follow
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/worker/internal/state/records"
@@ -17,6 +19,10 @@ const startsWithin = time.Minute
 const (
 	// startGrace is how long a new tree is watched, so that a command that fails at once is not reported as running.
 	startGrace = 100 * time.Millisecond
+	// steadyAfter is how long a new tree must last for an order to start it to succeed. It is watched for up to
+	// steadyWithin while it keeps the processor or the disk busy, because a slow host has not read its settings by then.
+	steadyAfter  = time.Second
+	steadyWithin = 5 * time.Second
 	// recordWithin bounds the wait for an exit to be recorded.
 	recordWithin = 5 * time.Second
 )
@@ -35,6 +41,33 @@ func (fo *Follower) AwaitStart(ctx context.Context, e *registry.Entry, was *reco
 			return fo.AfterGrace(ctx, e, e.Status())
 		}
 	}
+}
+
+// AwaitSteady is AwaitStart, and then watches the new tree until it has settled. If it ends meanwhile, the status is that
+// after its end.
+func (fo *Follower) AwaitSteady(ctx context.Context, e *registry.Entry, was *records.Record, began time.Time) workload.Status {
+	st := fo.AwaitStart(ctx, e, was, began)
+	if st.State != workload.Running {
+		return st
+	}
+	r, exit, watched := e.Record(), e.Exited(), time.Now()
+	for !ClosedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
+		if took := time.Since(watched); took > steadyWithin || took > steadyAfter && !isWorking(r) {
+			break
+		}
+	}
+	if resources.GonePid(r.Pid) {
+		ClosedWithin(ctx, exit, recordWithin)
+	}
+	return e.Status()
+}
+
+// isWorking reports whether a process of r's tree is runnable, or waits for the disk.
+func isWorking(r records.Record) bool {
+	return slices.ContainsFunc(r.Pids(), func(pid int) bool {
+		p, err := proc.Stat(pid)
+		return err == nil && (p.State == "R" || p.State == "D")
+	})
 }
 
 // AfterGrace returns st, the status of a workload that was just started. If its command ends within startGrace, it

@@ -20,7 +20,7 @@ func (fo *Follower) watchFilling(e *registry.Entry) {
 		case stalled && !reported:
 			what := snapshot.StandsStill(f, still)
 			fo.Log.Error("a restored tree does not get its memory", "workload", e.Name, "error", what)
-			e.SetTrouble(what + fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s`, `drover recover %s`", e.Name, e.Name))
+			e.SetTrouble(what + fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s --signal 9`, `drover recover %s`", e.Name, e.Name))
 		case !stalled && reported:
 			e.SetTrouble("")
 		default:

@@ -7,6 +7,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -161,6 +162,10 @@ func (fo *Follower) Supervise(e *registry.Entry) {
 			})
 			if err == nil || ctx.Err() != nil {
 				return
+			}
+			if errors.Is(err, services.ErrStopping) {
+				wait.Sleep(ctx, pollEvery)
+				continue
 			}
 			if text := err.Error(); text != said {
 				said = text

@@ -179,9 +179,12 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 	}
 }
 
-// start has r's manager start its service. handled says that there is nothing to record: the member of a compose project
-// has to wait, or its new tree is followed already.
+// start has r's manager start its service. handled says that there is nothing to record: it has to wait for another
+// service, or its new tree is followed already.
 func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err error) {
+	if w.follower.Services.StartsLater(ctx, r) {
+		return true, nil
+	}
 	if r.ProjectName() == "" {
 		return false, r.Service.Start(ctx)
 	}

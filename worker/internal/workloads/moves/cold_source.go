@@ -27,8 +27,6 @@ const (
 	coldPoll = 10 * time.Millisecond
 	// slowPoll is the longest interval between two checks of a program that starts.
 	slowPoll = 100 * time.Millisecond
-	// managerPoll is how often systemd is asked about a unit that stops.
-	managerPoll = 200 * time.Millisecond
 	// resumeWithin is how long a rollback waits for the next tree.
 	resumeWithin = 30 * time.Second
 )

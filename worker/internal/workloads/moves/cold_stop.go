@@ -4,30 +4,23 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/wait"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/supervisor"
 	"drover/worker/internal/workloads/services"
 	"drover/worker/internal/workloads/signals"
+	"drover/worker/internal/workloads/stops"
 )
 
 // A program that has not stopped cleanly may have had data that its files lack. Its cold move is rolled back, and if it
 // still lives, it is left running.
 
-// coldGrace is how long a program may take to stop, unless the move or its service allows another time. It is systemd's
-// default.
-const coldGrace = 90 * time.Second
-
-// errStillRuns marks the error for a program that was told to stop and has not ended in time.
-var errStillRuns = errors.New("it is left running")
-
-// shutDown stops r's program gracefully, and kills what its root has left behind. unclean says what was wrong with that
-// end, or is "". A root that does not end in time is left alone, with errStillRuns.
+// shutDown stops r's program gracefully, and kills what its root has left behind, unless that was told to stop too.
+// unclean says what was wrong with that end, or is "".
+// A root that does not end in time is left alone, with stops.ErrStillRuns.
 func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
 	if r.Cold.Stopped {
 		return "", nil
@@ -47,6 +40,11 @@ func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean 
 	}
 	if err != nil || !src.group().Populated() {
 		return unclean, err
+	}
+	if r.Service.IsPlainUnit() {
+		if st, err := r.Service.Stopping(ctx); err != nil || st.Rest == supervisor.RestIsTold {
+			return cmp.Or(unclean, "processes of it still run"), err // they may be what cannot save
+		}
 	}
 	src.mover.Log.Warn("processes are left after a workload's stop, and are killed", "workload", src.e.Name)
 	return unclean, src.group().Kill(ctx)
@@ -72,58 +70,32 @@ func (src *sourceTree) exit(ctx context.Context, r records.Record) supervisor.Ex
 
 // stopAndWait tells r's program to stop, unless that was done, and waits until its root has ended.
 func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err error) {
-	var st supervisor.Stopping
+	stop := stops.Stop{Tree: r, BySystemd: r.Service.IsPlainUnit(), Began: r.Cold.Stops, Limit: r.Cold.Grace}
 	if r.Service.Name != "" {
-		if st, err = r.Service.Stopping(ctx); err != nil {
+		if stop.Settings, err = r.Service.Stopping(ctx); err != nil {
 			return err
 		}
 	}
-	grace := cmp.Or(r.Cold.Grace, max(coldGrace, st.Limit))
-	overdue := func() bool { return time.Since(r.Cold.Stops).Abs() > grace }
-	if !r.Cold.Told && !overdue() {
-		if err := src.tellToStop(ctx, r, st, overdue); err != nil && signals.RootLives(r) {
+	if !r.Cold.Told && !stop.Overdue() {
+		if err := src.tellToStop(ctx, stop); err != nil && signals.RootLives(r) {
 			return err
 		}
 	}
-	for asked := time.Now(); signals.RootLives(r); {
-		if !wait.Sleep(ctx, coldPoll) {
-			return ctx.Err()
-		}
-		if r.Service.IsUnit() {
-			if time.Since(asked) < managerPoll {
-				continue
-			}
-			if st, err = r.Service.Stopping(ctx); err != nil {
-				return err
-			}
-			asked = time.Now()
-		}
-		if (st.GaveUp || overdue() && !st.Busy) && signals.RootLives(r) {
-			return errs.New(errs.Failed, "it has not ended %s after it was told to, perhaps because it cannot save its data: %w",
-				time.Since(r.Cold.Stops).Round(time.Second), errStillRuns).
-				WithNext("%s; fix the cause and repeat the move; if it needs longer, raise --freeze-deadline", r.Spec.WhereOutputIs("its host"))
-		}
+	if err = stop.Await(ctx); errors.Is(err, stops.ErrStillRuns) {
+		return errs.New(errs.Failed, "%w", err).
+			WithNext("%s; fix the cause and repeat the move; if it needs longer, raise --freeze-deadline", r.Spec.WhereOutputIs("its host"))
 	}
-	return nil
+	return err
 }
 
-// tellToStop gives r's program the order to stop. st is from its manager, if it has one.
-func (src *sourceTree) tellToStop(ctx context.Context, r records.Record, st supervisor.Stopping, overdue func() bool) (err error) {
+// tellToStop gives the program the order to stop, and notes that.
+func (src *sourceTree) tellToStop(ctx context.Context, stop stops.Stop) error {
 	if _, err := src.client.State(ctx); err != nil { // somebody must see the exit status
-		if err := src.mover.Keepers.Replace(ctx, src.e, r.Pid, r.Birth); err != nil {
+		if err := src.mover.Keepers.Replace(ctx, src.e, stop.Tree.Pid, stop.Tree.Birth); err != nil {
 			return err
 		}
 	}
-	deaf := false
-	signal := func(sig unix.Signal) (err error) {
-		deaf, err = signals.StopProgram(ctx, r, sig, overdue)
-		return err
-	}
-	if r.Service.Name != "" {
-		err = r.Service.BeginStop(ctx, st, len(r.Pids()), signal)
-	} else {
-		err = signal(unix.SIGTERM)
-	}
+	deaf, err := stop.Tell(ctx)
 	if err == nil {
 		src.mover.Here.Store.Change(src.e.Name, func(is *records.Record) { // in memory: the next worker may as well repeat it
 			if is.Migration == src.id && is.Cold != nil {

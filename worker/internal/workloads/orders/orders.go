@@ -4,6 +4,8 @@ package orders
 
 import (
 	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -26,6 +28,11 @@ type Executor struct {
 	Follower *follow.Follower
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
+
+	// StopLimit is how long a program may take to end, 0 for the default of package stops.
+	StopLimit time.Duration
+
+	endings registry.Table[atomic.Int64] // counts the orders to end a workload's tree
 }
 
 // mayOwn refuses an order unless it is up to date, this host owns the workload, and no move or start is under way. what

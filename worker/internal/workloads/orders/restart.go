@@ -2,6 +2,7 @@ package orders
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"drover/internal/errs"
@@ -10,6 +11,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -25,7 +27,7 @@ func (ex *Executor) StartAgain(ctx context.Context, name string, epoch migration
 		return workload.Status{}, err
 	}
 	ex.Follower.Supervise(e)
-	return ex.Follower.AwaitStart(ctx, e, nil, began), nil
+	return ex.Follower.AwaitSteady(ctx, e, nil, began), nil
 }
 
 func (ex *Executor) startAgainLocked(ctx context.Context, e *registry.Entry, epoch migration.Epoch) error {
@@ -66,31 +68,29 @@ func mayStartAgain(r records.Record, epoch migration.Epoch) error {
 	return r.MayChange("start")
 }
 
-// Restart ends a running tree, which gets grace to exit, and waits for the next one. A service is restarted by its
-// manager.
+// Restart ends a running tree as Stop does, and waits for the next one.
 func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	was, began := e.Record(), time.Now()
-	if was.Spec.Traits().Sandboxed {
-		err = ex.endForRestart(ctx, e, nil, grace)
-	} else {
-		err = e.WithLock(ctx, func() error {
-			if was = e.Record(); was.State == workload.Running && (was.Service.Name == "" || was.Service.Disarmed) {
-				return runsWithoutManager(was)
-			}
-			if err := mayRestart(was); err != nil {
-				return err
-			}
-			return was.Service.Restart(ctx, grace)
-		})
-	}
+	was := e.Record()
+	bound, err := was.Service.BoundUnits(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	return ex.Follower.AwaitStart(ctx, e, &was, began), nil
+	began := time.Now()
+	if err := ex.endForRestart(ctx, e, nil, grace); err != nil {
+		return workload.Status{}, err
+	}
+	ctx = context.WithoutCancel(ctx)
+	st := ex.Follower.AwaitSteady(ctx, e, &was, began)
+	if st.State == workload.Running {
+		for _, unit := range bound { // systemd has stopped them with the service
+			err = errors.Join(err, supervisor.Systemd(unit).Start(ctx))
+		}
+	}
+	return st, err
 }
 
 // runsWithoutManager explains why an adopted tree that no manager runs cannot be restarted. The unit of a tree
@@ -105,14 +105,20 @@ func runsWithoutManager(r records.Record) error {
 		WithNext("drover stop %s && drover start %s", name, name)
 }
 
-// endForRestart ends a command, and leaves it to the follower to start it again, with the spec next unless that is nil.
+// endForRestart ends a tree, and leaves it to the follower to start it again, with the spec next unless that is nil.
 func (ex *Executor) endForRestart(ctx context.Context, e *registry.Entry, next *workload.Spec, grace time.Duration) error {
 	return ex.end(ctx, e, 0, grace, func(r *records.Record) error {
 		r.Again, r.NextSpec = true, next
-		following := r.Next(ex.Registry.Boot)
 		if err := mayRestart(*r); err != nil {
 			return err
 		}
+		if !r.Spec.Traits().Sandboxed {
+			if r.Service.Name == "" || r.Service.Disarmed && !r.Service.Returns {
+				return runsWithoutManager(*r)
+			}
+			return r.Service.MayStartAgain(ctx)
+		}
+		following := r.Next(ex.Registry.Boot)
 		if err := drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, ex.Here, &following); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package orders
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,20 +12,15 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
-	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/workloads/follow"
-	"drover/worker/internal/workloads/registry"
-	"drover/worker/internal/workloads/signals"
 )
 
-// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s).
-// If both are 0, a unit or container is stopped as its manager would stop it.
+// Stop asks a workload's program to end: with signal, or if that is 0 in the way of its unit or container, or else with
+// SIGTERM. With a grace, it kills what is left after that time. Without one it kills nothing: it fails, and the program
+// goes on, if that does not end in time or is paused. A fenced copy is killed at once.
 //
-// A stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
-// (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
 // The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
 // although the tree has ended.
 func (ex *Executor) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
@@ -51,37 +45,6 @@ func forGood(r *records.Record) error {
 	return nil
 }
 
-// end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
-func (ex *Executor) end(
-	ctx context.Context, e *registry.Entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error,
-) error {
-	method := stopMethod{signal: sig, grace: grace}
-	r, exit, err := ex.signal(ctx, e, &method, prepare)
-	if err != nil || exit == nil {
-		return err
-	}
-	ctx = context.WithoutCancel(ctx) // a half-stopped tree would get no restore points and no restart
-	if r.Service.Name != "" && sig == 0 && grace == 0 {
-		ctx = ex.Registry.Context() // its own timeout may be endless, and must not hold up the worker's shutdown
-	}
-	switch {
-	case method.bySystemd:
-		err = ex.awaitSystemd(ctx, e, r, exit)
-	case follow.ClosedWithin(ctx, exit, method.grace):
-	case ctx.Err() != nil:
-		err = stopInterrupted(e.Name)
-	default:
-		err = ex.kill(ctx, e, r)
-	}
-	if err != nil {
-		return err
-	}
-	if !follow.ClosedWithin(ctx, exit, resources.EndTime) {
-		return errs.New(errs.Timeout, "service %s has not ended after SIGKILL", e.Name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
-	}
-	return nil
-}
-
 // sameTree returns an argument prepare of end that refuses once the tree of the record was has ended.
 func sameTree(was records.Record) func(*records.Record) error {
 	return func(r *records.Record) error {
@@ -92,85 +55,10 @@ func sameTree(was records.Record) func(*records.Record) error {
 	}
 }
 
-// signal completes method, and tells the tree to stop; exit is nil if the tree has ended already.
-func (ex *Executor) signal(
-	ctx context.Context, e *registry.Entry, method *stopMethod, prepare func(*records.Record) error,
-) (r records.Record, exit <-chan struct{}, err error) {
-	unlock, err := e.Lock(ctx)
-	if err != nil {
-		return r, nil, err
-	}
-	defer unlock()
-	if *method, err = ex.methodLocked(ctx, e, *method); err != nil {
-		return r, nil, err
-	}
-	r = e.Record()
-	if err := r.MayChange("stop"); err != nil {
-		return r, nil, err
-	}
-	if err := prepare(&r); err != nil {
-		return r, nil, err
-	}
-	if r.HasEnded() {
-		return r, nil, ex.stopEnded(ctx, r)
-	}
-	if !r.Alive() {
-		return r, nil, nil
-	}
-	r.Stopping = records.ByOrder
-	if e.KeepLocked(r); r.Service.Name != "" {
-		if method.bySystemd {
-			err = ex.Services.DisarmForStopLocked(ctx, &r)
-		} else {
-			err = ex.Services.DisarmLocked(ctx, &r, true)
-		}
-		if err != nil {
-			r.Stopping = ""
-			r.Service.MarkReturn()
-			e.KeepLocked(r)
-			ex.Follower.Supervise(e)
-			return r, nil, err
-		}
-		ex.Services.BlockStarts(r)
-	}
-	ex.Outputs.SetStopping(e, r.OutputHeld && r.State == workload.Running)
-	if method.bySystemd {
-		if err = r.Service.OrderStop(context.WithoutCancel(ctx)); err == nil {
-			return r, e.Exited(), nil
-		}
-		ex.Log.Warn("systemd refuses to stop a unit, which gets its signal instead", "workload", e.Name, "error", err)
-		method.bySystemd = false
-	}
-	if err := signals.SendToRoot(r, method.signal); err != nil {
-		return r, nil, err
-	}
-	return r, e.Exited(), nil
-}
-
 // stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
 func (ex *Executor) stopEnded(ctx context.Context, r records.Record) error {
 	r.Apply(ex.Registry.Boot, restart.StopOrdered{Now: time.Now().UTC()})
 	return ex.Services.RetireLocked(ctx, &r, records.ByOrder)
-}
-
-// kill ends what is left of a tree.
-func (ex *Executor) kill(ctx context.Context, e *registry.Entry, was records.Record) error {
-	unlock, err := e.Lock(ctx)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	r := e.Record()
-	if r.Pid != was.Pid || r.Birth != was.Birth {
-		return nil // ended, or another tree by now
-	}
-	if err := r.MayChange("stop"); err != nil {
-		return err
-	}
-	for _, t := range drivers.For(r.Spec).Inspector.Trees(r) {
-		err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
-	}
-	return err
 }
 
 // Remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
@@ -253,7 +141,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 		return e.Status(), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
-	r.StopPending = false // the operator has found that it still serves after a cold move's stop
+	r.StopPending = false // the operator has found that it still serves after it was told to stop
 	r.Service.MarkReturn()
 	if err := ex.Here.Store.Put(r); err != nil {
 		return e.Status(), err

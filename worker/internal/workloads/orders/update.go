@@ -3,22 +3,23 @@ package orders
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
-	"drover/internal/wait"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/settings"
 	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/stops"
 )
 
 // Update gives a workload another spec, and restarts it if the running tree cannot take the change.
-// grace is how long the old tree has to exit before it is killed; it is unrelated to updateGrace.
+// grace is as for Stop.
 func (ex *Executor) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(spec.Name)
 	if err != nil {
@@ -46,18 +47,16 @@ func (ex *Executor) Update(ctx context.Context, spec workload.Spec, epoch migrat
 	return st, err
 }
 
-// updateGrace is how long the first tree of a new spec must last.
-const updateGrace = time.Second
-
 // restartAs replaces the tree of was by one of the spec next. If that fails, it has the old spec started again.
 func (ex *Executor) restartAs(ctx context.Context, e *registry.Entry, was records.Record, next workload.Spec, grace time.Duration) error {
 	began := time.Now()
 	if err := ex.endForRestart(ctx, e, &next, grace); err != nil {
+		if errors.Is(err, stops.ErrStillRuns) && next.Limits != was.Spec.Limits { // it has got the new ones already
+			err = errors.Join(err, settings.Changed(next.Limits, was.Spec.Limits).Set(cgroup.Group(was.Place.Cgroup)))
+		}
 		return err
 	}
-	if ex.Follower.AwaitStart(ctx, e, &was, began).State == workload.Running {
-		wait.Sleep(ctx, updateGrace)
-	}
+	ex.Follower.AwaitSteady(ctx, e, &was, began)
 	var failed *workload.End
 	err := e.WithLock(ctx, func() error {
 		r := e.Record()

@@ -126,14 +126,14 @@ func isOnlyHeld(r records.Record) bool {
 	return (r.State == workload.HeldState || group.Frozen()) && !group.Empty() && !freezer.Lapsed(r.Place.Cgroup)
 }
 
-// halfStopped returns the Status.Trouble of a tree that still lives after a cold move told it to stop, with its advice,
+// halfStopped returns the Status.Trouble of a tree that still lives after it was told to stop, with its advice,
 // or "". Only a person can tell whether it still serves.
 func halfStopped(r records.Record) string {
 	if !r.StopPending || r.State != workload.Running {
 		return ""
 	}
-	return fmt.Sprintf("a cold move has told it to stop, and it has not ended: it may refuse its clients → if it serves: "+
-		"drover continue %s; if not, at the cost of what it has not saved: drover stop %[1]s && drover start %[1]s", r.Spec.Name)
+	return fmt.Sprintf("it was told to stop, and has not ended: it may refuse its clients → if it serves: "+
+		"drover continue %s; if not, at the cost of what it has not saved: drover stop %[1]s --grace 10s && drover start %[1]s", r.Spec.Name)
 }
 
 func programsOf(r records.Record, pids []int) programs.Tree {

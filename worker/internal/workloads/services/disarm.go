@@ -14,12 +14,15 @@ import (
 // DisarmLocked stops the service manager from starting r's program. ends is true if the tree is about to be ended. The
 // caller holds the workload's lock.
 func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends bool) error {
+	if r.HasEnded() && r.Stopping == records.ByOrder && r.Service.IsDisarmedForStop() { // processes may still be saving
+		return sc.DisarmForStopLocked(ctx, r, ends)
+	}
 	return sc.disarmLocked(ctx, r, ends, r.Service.Disarm)
 }
 
 // DisarmForStopLocked is DisarmLocked for a unit that systemd is about to stop with the unit's own commands.
-func (sc *Controller) DisarmForStopLocked(ctx context.Context, r *records.Record) error {
-	return sc.disarmLocked(ctx, r, true, r.Service.DisarmForStop)
+func (sc *Controller) DisarmForStopLocked(ctx context.Context, r *records.Record, ends bool) error {
+	return sc.disarmLocked(ctx, r, ends, r.Service.DisarmForStop)
 }
 
 func (sc *Controller) disarmLocked(ctx context.Context, r *records.Record, ends bool, disarm func(context.Context) error) error {

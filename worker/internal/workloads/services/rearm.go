@@ -25,6 +25,9 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 		r.Service.Returns = false
 		return sc.Here.Store.Put(r)
 	}
+	if err := sc.FinishStopLocked(ctx, r); err != nil {
+		return err
+	}
 	if s.Boots && s.Disarmed && r.Listed() && (!r.Place.Foreign || s.Enables) { // it has come from another host
 		if err := s.Enable(ctx); err != nil {
 			return err
