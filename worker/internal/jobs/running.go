@@ -2,10 +2,12 @@ package jobs
 
 import (
 	"context"
+	"os"
 	"path"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"drover/internal/linux/proc"
 	"drover/worker/internal/supervisor"
@@ -16,7 +18,7 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
-	commands := sync.OnceValue(commandsOfCron)
+	runs, entries := sync.OnceValue(runsOfCron), sync.OnceValue(cronJobs)
 	err = withUnits(ctx, func(u supervisor.Units) error {
 		for _, j := range all {
 			service := j.Starts
@@ -29,7 +31,8 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 			if err != nil {
 				return err
 			}
-			if d.Busy || j.Unit == "" && slices.ContainsFunc(commands(), j.isRunBy) {
+			isOurs := func(r cronRun) bool { return r.mayBeOf(j, entries()) }
+			if d.Busy || j.Unit == "" && slices.ContainsFunc(runs(), isOurs) {
 				running = append(running, j)
 			}
 		}
@@ -38,28 +41,115 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 	return running, err
 }
 
-// isRunBy reports whether a process of cron with this command line may be a run of the entry.
-func (j Job) isRunBy(line string) bool {
-	shell, want := j.environment()["SHELL"], j.program() // a shell may have replaced itself by the program
-	if strings.HasPrefix(line, shell+"\x00-c\x00") && want != shell {
-		want = j.Command
-		if i := strings.IndexAny(want, `%\`); i >= 0 { // cron rewrites the rest
-			want = want[:i]
-		}
-	}
-	return strings.Contains(line, strings.TrimSpace(want))
+// For each run, cron forks a process that starts the entry's shell and waits for it. The shell may replace itself by any
+// program of its line, and that program by another, so a command line can confirm whose run it is, but cannot rule one
+// out. The fork stays, and its age says in which minute the run was due. A run that may be a job's counts as that job's.
+
+// cronRun is a process that cron or run-parts has started.
+type cronRun struct {
+	args   []string  // its command line now
+	user   string    // LOGNAME, which cron sets and no entry can; "" if the process has dropped it
+	began  time.Time // when cron forked for it
+	atBoot bool      // that was when cron itself started
+	parts  []string  // the command line of its parent, if that is run-parts
 }
 
-// commandsOfCron returns the command lines of the processes that cron has started.
-func commandsOfCron() (lines []string) {
-	pids, _ := proc.All() // without /proc nothing else works either
-	for _, pid := range pids {
-		if p, err := proc.Stat(pid); err == nil && (p.Comm == "cron" || p.Comm == "run-parts") {
-			for _, child := range proc.Children(pid) {
-				line, _ := proc.Head(child, "cmdline")
-				lines = append(lines, string(line))
-			}
+const (
+	// lateBy is how long after an entry was due a busy cron may start it.
+	lateBy = time.Minute
+	// bootsWithin is how long after its own start cron starts the entries with @reboot.
+	bootsWithin = 10 * time.Second
+)
+
+// mayBeOf reports whether r may be a run of j. all are the entries and scripts of this host.
+func (r cronRun) mayBeOf(j Job, all []Job) bool {
+	if r.shows(j) {
+		return true
+	}
+	return r.fits(j) && !slices.ContainsFunc(all, func(other Job) bool { return r.fits(other) && r.shows(other) })
+}
+
+// fits reports whether j was due when r began, for r's user. For a script, run-parts must be at its directory.
+func (r cronRun) fits(j Job) bool {
+	switch {
+	case j.Script != "":
+		return slices.ContainsFunc(r.parts, func(arg string) bool { return path.Clean(arg) == path.Dir(j.File) })
+	case r.parts != nil, r.user != "" && r.user != j.User:
+		return false
+	case j.Schedule == "@reboot":
+		return r.atBoot
+	}
+	return j.isDue(r.began.Add(-lateBy), r.began.Add(time.Second)) // a process's age is not exact
+}
+
+// shows reports whether r's command line is that of j's shell, or is written in j's line.
+func (r cronRun) shows(j Job) bool {
+	if j.Script != "" {
+		return slices.Contains(r.args, j.File)
+	}
+	command, _ := splitInput(j.Command)
+	if len(r.args) == 3 && r.args[1] == "-c" {
+		if text, _ := cutGate(r.args[2]); strings.TrimSpace(text) == strings.TrimSpace(command) {
+			return true
 		}
 	}
-	return lines
+	words := strings.FieldsFunc(command, func(c rune) bool { return strings.ContainsRune(" \t;&|()<>'\"", c) })
+	isWritten := func(args []string) bool {
+		for i := range words {
+			if len(args) > 0 && path.Base(words[i]) == path.Base(args[0]) && hasPrefix(words[i+1:], args[1:]) {
+				return true
+			}
+		}
+		return false
+	}
+	isScript := len(r.args) > 1 && path.IsAbs(r.args[1]) // the kernel has put its interpreter first
+	return isWritten(r.args) || isScript && isWritten(r.args[1:])
+}
+
+func hasPrefix(words, prefix []string) bool {
+	return len(words) >= len(prefix) && slices.Equal(words[:len(prefix)], prefix)
+}
+
+func cronJobs() (all []Job) {
+	for _, l := range cronEntries() {
+		all = append(all, l.job)
+	}
+	return all
+}
+
+// runsOfCron returns the runs that are under way.
+func runsOfCron() (runs []cronRun) {
+	pids, _ := proc.All() // without /proc nothing else works either
+	for _, pid := range pids {
+		p, err := proc.Stat(pid)
+		if err != nil || p.Comm != "cron" && p.Comm != "run-parts" {
+			continue
+		}
+		children := proc.Children(pid) // later ones feed its input, or mail its output
+		if len(children) == 0 {
+			continue
+		}
+		r := cronRun{args: listOf(children[0], "cmdline"), began: time.Now().Add(-p.Age())}
+		if child, err := proc.Stat(children[0]); err != nil || child.Zombie() || child.Comm == "cron" { // p is the daemon
+			continue
+		}
+		if p.Comm == "run-parts" {
+			r.parts = listOf(pid, "cmdline")
+		} else if daemon, err := proc.Stat(p.Parent); err == nil {
+			r.atBoot = daemon.Comm != "cron" || daemon.Age()-p.Age() < bootsWithin // or the daemon has been restarted since
+		}
+		for _, variable := range listOf(children[0], "environ") {
+			if name, is := strings.CutPrefix(variable, "LOGNAME="); is {
+				r.user = name
+			}
+		}
+		runs = append(runs, r)
+	}
+	return runs
+}
+
+// listOf reads a process's command line or environment.
+func listOf(pid int, file string) []string {
+	text, _ := os.ReadFile(proc.Path(pid, file)) // one that has ended has none
+	return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")
 }
