@@ -83,13 +83,19 @@ func (d *decider) awaitCommand(i int) (awaited string) {
 	return ""
 }
 
-// commandFailure says how a host's command has failed; "" if it has not. A reboot may kill the command that began it.
+// commandFailure says how a host's command has failed; "" if it has not. An orderly reboot may kill the command that began
+// it, unless that leaves packages half installed.
 func commandFailure(spec api.MaintenanceSpec, h api.MaintainedHost) string {
 	switch {
 	case h.Command.Exit != 0:
 		return fmt.Sprintf("the command has exited with %d on %s", h.Command.Exit, h.Name)
-	case h.Command.Phase == workerapi.CommandKilled && spec.NoReboot:
+	case h.Command.Phase != workerapi.CommandKilled:
+	case spec.NoReboot:
 		return "the command was killed on " + h.Name
+	case !h.Command.Shutdown:
+		return "the command has not finished on " + h.Name + ": the host has crashed, or something has killed the command"
+	case h.Command.HalfInstalled:
+		return "the shutdown of " + h.Name + " has interrupted dpkg: run `dpkg --configure -a` there"
 	}
 	return ""
 }

@@ -37,4 +37,8 @@ type CommandState struct {
 	// the old version and the new version; a missing version is "-". Packages is the total count.
 	Patched  string `json:"patched,omitempty" since:"7"`
 	Packages int    `json:"packages,omitempty" since:"7"`
+	// Shutdown says that a command that was killed was still running when its host began an orderly shutdown.
+	// HalfInstalled says that dpkg has not finished with a package after such a command.
+	Shutdown      bool `json:"shutdown,omitempty" since:"10"`
+	HalfInstalled bool `json:"half_installed,omitempty" since:"10"`
 }

@@ -85,7 +85,8 @@ func New(cfg Config) (*Agent, error) {
 	a.boot = boot.Current(cfg.RunDir, a.log)
 	a.warden = quarantine.New(warded{a}, a.log)
 	a.hostCommands = &hostcommands.Runner{
-		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: a.boot.ID(), Objection: a.objectToCommand, Log: a.log,
+		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: a.boot.ID(), Objection: a.objectToCommand,
+		ShuttingDown: isShuttingDown, Log: a.log,
 	}
 	if err := a.prepare(); err != nil {
 		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.release())
@@ -178,6 +179,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
 	defer a.renewLeases(ctx)() // first, because leases expire however long the recovery takes
 	defer a.workloads.KeepNetwork(ctx)()
+	defer a.hostCommands.Close()
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
 	}

@@ -2,10 +2,12 @@ package agent
 
 import (
 	"context"
+	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/supervisor"
 )
 
 // Command implements workerapi.Worker.
@@ -14,6 +16,13 @@ func (a *Agent) Command(_ context.Context, order workerapi.CommandOrder) (worker
 		return workerapi.CommandState{}, a.takesCommands()
 	}
 	return a.hostCommands.Order(order)
+}
+
+// isShuttingDown asks systemd, also while the worker ends.
+func isShuttingDown() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return supervisor.ShuttingDown(ctx)
 }
 
 func (a *Agent) takesCommands() error {

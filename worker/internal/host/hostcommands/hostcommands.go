@@ -35,6 +35,7 @@ const (
 	exitFile   = "exit"
 	beforeFile = "packages" // the installed packages before the command
 	changeFile = "patched"
+	downFile   = "shutdown" // exists if the command still ran when the host began an orderly shutdown
 )
 
 // supervise runs the command $1 and writes its exit code to $2. The command gets neither the lock, which is descriptor
@@ -52,7 +53,9 @@ type Runner struct {
 	Dpkg string // dpkg's database; "" is the host's
 	// Objection returns why no command may begin now, or nil.
 	Objection func() error
-	Log       *slog.Logger
+	// ShuttingDown reports whether the host is in an orderly shutdown.
+	ShuttingDown func() bool
+	Log          *slog.Logger
 
 	mu sync.Mutex
 }
@@ -76,7 +79,37 @@ func (r *Runner) Order(o api.CommandOrder) (api.CommandState, error) {
 	if st.Phase == api.CommandExited || st.Phase == api.CommandKilled {
 		st.Patched, st.Packages = r.patched(dir)
 	}
+	if st.Phase == api.CommandKilled {
+		r.noteShutdown(dir)
+		_, absent := os.Stat(filepath.Join(dir, downFile))
+		st.Shutdown, st.HalfInstalled = absent == nil, r.hasHalfInstalled()
+	}
 	return st, nil
+}
+
+// Close notes an orderly shutdown for a command that has not exited. Only that tells, after the next boot, a reboot that
+// has cut the command short from a crash. Call it when the worker ends.
+func (r *Runner) Close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all, _ := os.ReadDir(r.Dir) // it is not there before the first order
+	for _, one := range all {
+		dir := filepath.Join(r.Dir, one.Name())
+		if phase := stateOf(dir).Phase; phase == api.CommandRunning || phase == api.CommandKilled {
+			r.noteShutdown(dir)
+		}
+	}
+}
+
+// noteShutdown writes downFile if the host is shutting down, in the boot in which the command of dir began.
+func (r *Runner) noteShutdown(dir string) {
+	order, _ := os.ReadFile(filepath.Join(dir, orderFile)) // without it, the command counts as failed
+	if !strings.Contains(string(order), "\nboot: "+r.Boot+"\n") || !r.ShuttingDown() {
+		return
+	}
+	if err := durable.ReplaceShared(filepath.Join(dir, downFile), nil, 0o600); err != nil {
+		r.Log.Warn("cannot note a shutdown, so a maintenance's command that it ends counts as failed", "error", err)
+	}
 }
 
 // decide makes the order's directory, and begins the command if it may run.

@@ -15,7 +15,10 @@ import (
 
 // worker returns the runner of a worker that has just started.
 func worker(dir, boot string) *Runner {
-	return &Runner{Dir: dir, Boot: boot, Objection: func() error { return nil }, Log: slog.New(slog.DiscardHandler)}
+	return &Runner{
+		Dir: dir, Boot: boot, Objection: func() error { return nil }, ShuttingDown: func() bool { return false },
+		Log: slog.New(slog.DiscardHandler),
+	}
 }
 
 func order(t *testing.T, r *Runner, o api.CommandOrder) api.CommandState {
@@ -90,6 +93,35 @@ func TestACommandThatIsKilledHasNoExitCode(t *testing.T) {
 		st := finish(t, worker(t.TempDir(), "1"), api.CommandOrder{ID: "a", Boot: "1", Command: "seq 1000; " + command})
 		if st.Phase != api.CommandKilled || len(st.Output) != api.MaxCommandOutput || !strings.Contains(st.Output, "1000") {
 			t.Errorf("%s: %+v", command, st)
+		}
+	}
+}
+
+func TestAKilledCommandSaysWhetherItsHostShutDownAndDpkgHadFinished(t *testing.T) {
+	for _, c := range []struct {
+		downIn, status          string // the boot that ends in a shutdown, and the state of a package
+		shutdown, halfInstalled bool
+	}{
+		{"1", "installed", true, false},
+		{"1", "half-configured", true, true},
+		{"2", "installed", false, false},
+	} {
+		dir, dpkg := t.TempDir(), t.TempDir()
+		status := "Package: a\nStatus: install ok " + c.status + "\nArchitecture: all\nVersion: 1\nMaintainer: x\nDescription: x\n"
+		if err := os.WriteFile(filepath.Join(dpkg, "status"), []byte(status), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		o := api.CommandOrder{ID: "a", Boot: "1", Command: "kill -KILL $PPID"}
+		finish(t, worker(dir, "1"), o)
+		for _, boot := range []string{"1", "2"} {
+			ending := worker(dir, boot)
+			ending.ShuttingDown = func() bool { return boot == c.downIn }
+			ending.Close()
+		}
+		next := worker(dir, "3")
+		next.Dpkg = dpkg
+		if st := order(t, next, o); st.Shutdown != c.shutdown || st.HalfInstalled != c.halfInstalled {
+			t.Errorf("%+v: %+v", c, st)
 		}
 	}
 }

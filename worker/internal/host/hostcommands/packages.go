@@ -13,17 +13,28 @@ import (
 	"drover/worker/api"
 )
 
-// packages lists the installed packages, each with its version on a line. A host without dpkg has none.
+// packages lists the installed packages, each with its version on a line.
 func (r *Runner) packages() string {
-	all, _ := exec.Command("dpkg-query", "--admindir", cmp.Or(r.Dpkg, "/var/lib/dpkg"), "--show",
-		"--showformat", "${db:Status-Status} ${binary:Package} ${Version}\n").Output()
 	var text strings.Builder
-	for line := range strings.Lines(string(all)) {
+	for line := range strings.Lines(r.askDpkg("${db:Status-Status} ${binary:Package} ${Version}\n")) {
 		if state, rest, _ := strings.Cut(line, " "); state != "config-files" && state != "not-installed" {
 			text.WriteString(rest)
 		}
 	}
 	return text.String()
+}
+
+// hasHalfInstalled reports whether dpkg was interrupted: a package is only unpacked, say, or waits for its triggers.
+func (r *Runner) hasHalfInstalled() bool {
+	return slices.ContainsFunc(strings.Fields(r.askDpkg("${db:Status-Status}\n")), func(state string) bool {
+		return state != "installed" && state != "config-files" && state != "not-installed"
+	})
+}
+
+// askDpkg prints each package in a format of dpkg-query(1). A host without dpkg has none.
+func (r *Runner) askDpkg(format string) string {
+	all, _ := exec.Command("dpkg-query", "--admindir", cmp.Or(r.Dpkg, "/var/lib/dpkg"), "--show", "--showformat", format).Output()
+	return string(all)
 }
 
 // patched lists the packages that a finished command has changed: first has as many lines as fit into
