@@ -35,7 +35,7 @@ Definitions use the flags of drover run, adopt and protect as keys. drover show 
         unit: postgresql@17-main.service
         host: alpha             # where it is adopted; a move is no difference
 
-Missing services are created, and those that differ are updated as by drover update, in the file's order. An omitted key gets its default, so a volume that the file lacks is dropped; only labels, group, protect and the environment stay. No service is moved or removed, and none that has ended is started. ctrl-C stops at the current service; repeat the command to continue.
+Missing services are created, and those that differ are updated as by drover update, in the file's order. An omitted key gets its default, but volumes, jobs, labels, group, protect and the environment stay. A list of volumes that lacks one of the service is refused; drover update --remove-volume drops it. No service is moved or removed, and none that has ended is started. ctrl-C stops at the current service; repeat the command to continue.
 
 A plan is an ordered list of moves, with limits and a rule for failures. It survives a change of leader. Use drover plan to pause, resume or cancel it.
 

@@ -24,7 +24,7 @@ func (l *limitsFlag) Set(text string) error {
 		var err error
 		switch key, value, _ := strings.Cut(strings.TrimSpace(part), "="); key {
 		case "memory":
-			err = setLimit((*configs.Size)(&l.Memory), key, value, "2GiB", configs.ParseSize)
+			err = cmp.Or(definition.CheckMemoryUnit(value), setLimit((*configs.Size)(&l.Memory), key, value, "2GiB", configs.ParseSize))
 		case "cpu":
 			err = setLimit(&l.CPU, key, value, "1.5", definition.ParseCPU)
 		case "pids":

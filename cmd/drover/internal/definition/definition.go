@@ -40,9 +40,11 @@ type Workload struct {
 	KeepEnv []string
 	// HasAccepted says that the file gives Spec.Accepted. Otherwise the decisions that the cluster has stay.
 	HasAccepted bool
-	Labels      labels.Set
-	Group       *string
-	Protection  *api.Protection
+	// HasVolumes and HasJobs say the same of Spec.Volumes and Spec.Jobs.
+	HasVolumes, HasJobs bool
+	Labels              labels.Set
+	Group               *string
+	Protection          *api.Protection
 }
 
 // defaults returns the spec that drover run or drover adopt starts from.

@@ -22,16 +22,14 @@ func (r *reader) limitReaders(l *workload.Limits) readers {
 		}
 	}
 	memory := func(n *yaml.Node, text string) {
+		r.check(n, CheckMemoryUnit(text))
 		size, err := configs.ParseSize(text)
 		r.check(n, err)
 		l.Memory = int64(size)
 	}
 	binary := once("memory", func(n *yaml.Node) { memory(n, binarySize(r.word(n))) })
 	return readers{
-		"memory": once("memory", func(n *yaml.Node) {
-			memory(n, r.word(n))
-			r.warn(n, decimalWarning(r.word(n)))
-		}),
+		"memory":    once("memory", func(n *yaml.Node) { memory(n, r.word(n)) }),
 		"mem_limit": binary,
 		"MemoryMax": binary,
 		"cpu": once("cpu", func(n *yaml.Node) {

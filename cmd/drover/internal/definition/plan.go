@@ -153,6 +153,16 @@ func (p *planner) workload(w Workload) Step {
 	if !exists {
 		return p.create(w, want)
 	}
+	if !w.HasJobs {
+		want.Jobs = have.Spec.Jobs
+	}
+	if !w.HasVolumes {
+		want.Volumes = have.Spec.Named()
+	}
+	for _, dir := range dropped(have.Spec.Named(), want.Volumes) {
+		p.refuse(w, errs.New(errs.Conflict, "%s has the volume %s, which the file lacks: moves and restore points would leave its files behind", have.Name, dir).
+			WithNext("add it to the file; or, if that is what you want, drover update %s --remove-volume %s", have.Name, workload.ShellWord(dir)))
+	}
 	s, err := Update(have, want)
 	if err != nil {
 		p.refuse(w, err)

@@ -190,6 +190,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 	*s = s.Addressed(workload.Spec{})
 	adopted := s.Find != (workload.Find{})
 	fillDefaults(s, defaults(adopted, s.Rootfs), given)
+	w.HasVolumes, w.HasJobs = given["volumes"] != nil, given["jobs"] != nil
 	for _, n := range volumes {
 		v, err := ParseVolume(r.word(n), !adopted)
 		r.check(n, err)

@@ -61,13 +61,13 @@ func ParseCPU(text string) (float64, error) {
 
 var oneLetterUnit = regexp.MustCompile(`^([0-9.]{1,20}) ?([kKmMgGtT])$`)
 
-// decimalWarning returns a warning if a size means more to docker and systemd than it does here, and otherwise "".
-func decimalWarning(size string) string {
+// CheckMemoryUnit refuses a size such as 512M, which means more to docker and systemd than it does to Kubernetes.
+func CheckMemoryUnit(size string) error {
 	m := oneLetterUnit.FindStringSubmatch(size)
 	if m == nil {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("%s is read as %[2]sB, in powers of 1000; docker and systemd mean %[2]siB: write one of these", size, m[1]+strings.ToUpper(m[2]))
+	return fmt.Errorf("%s has two meanings: write %[2]siB as docker and systemd read it, or %[2]sB as Kubernetes does", size, m[1]+strings.ToUpper(m[2]))
 }
 
 // binarySize returns a size of docker or systemd, whose units are all powers of 1024, as configs.ParseSize reads it.

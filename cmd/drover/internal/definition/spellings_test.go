@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"drover/internal/model/workload"
 )
 
 func TestTheSpellingsOfDockerSystemdAndKubernetesAreRead(t *testing.T) {
@@ -64,12 +66,16 @@ func TestASpellingWithoutAnEqualIsRefusedWithItsCause(t *testing.T) {
 	}
 }
 
-func TestASizeWithTwoMeaningsKeepsItsValueAndWarnsOnce(t *testing.T) {
-	f, err := read(one("command: x, limits: {memory: 512M}") + "- {name: v, command: x, limits: {memory: 512M}}")
-	if err != nil || f.Workloads[0].Spec.Limits.Memory != 512e6 || len(f.Warnings) != 1 || !strings.Contains(f.Warnings[0], "512MiB") {
-		t.Fatalf("%+v, %v", f, err)
+func TestASizeWithTwoMeaningsIsRefused(t *testing.T) {
+	if _, err := read(one("command: x, limits: {memory: 512M}")); err == nil || !strings.Contains(err.Error(), "512MiB") {
+		t.Errorf("512M: %v", err)
 	}
-	if got := specSettings(f.Workloads[0].Spec).flow(); !strings.Contains(got, "memory: 512MB") {
-		t.Errorf("it is written as %s", got)
+	for size, want := range map[string]int64{"512MB": 512e6, "512Mi": 512 << 20} {
+		if f, err := read(one("command: x, limits: {memory: " + size + "}")); err != nil || f.Workloads[0].Spec.Limits.Memory != want {
+			t.Errorf("%s: %+v, %v", size, f, err)
+		}
+	}
+	if got := specSettings(workload.Spec{Limits: workload.Limits{Memory: 512e6}}).flow(); !strings.Contains(got, "memory: 512MB") {
+		t.Errorf("a stored limit is written as %s", got)
 	}
 }

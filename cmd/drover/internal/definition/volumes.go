@@ -3,6 +3,7 @@ package definition
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"drover/internal/errs"
@@ -54,3 +55,15 @@ func VolumeText(v workload.Volume, sandboxed bool) string {
 
 // Directory drops the slash with which a shell completes the name of a directory.
 func Directory(dir string) string { return cmp.Or(strings.TrimRight(dir, "/"), dir) }
+
+// dropped returns the directories of the volumes in have that no volume in want contains. Those on shared storage do not
+// count, because they never move.
+func dropped(have, want []workload.Volume) (dirs []string) {
+	for _, old := range have {
+		contains := func(v workload.Volume) bool { return strings.HasPrefix(old.Host+"/", Directory(v.Host)+"/") }
+		if !old.Shared && !slices.ContainsFunc(want, contains) {
+			dirs = append(dirs, old.Host)
+		}
+	}
+	return dirs
+}
