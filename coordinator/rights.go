@@ -2,14 +2,19 @@ package coordinator
 
 import (
 	"context"
+	"io"
 	"slices"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/transfer/link"
+	workerapi "drover/worker/api"
 )
 
 // require refuses a caller who lacks the role for an action. A call that names no caller comes from this process.
@@ -19,6 +24,53 @@ func require(ctx context.Context, need api.Need, action string) error {
 			WithNext("ask somebody who has the role %s", need)
 	}
 	return nil
+}
+
+func mayNotReadLogs(p pki.Principal) error {
+	err := errs.New(errs.Forbidden, "%s may not read logs: it takes a caller of the role operator, or the right to", p)
+	if p.Role == pki.RoleOperator {
+		return err.WithNext("ask an admin: drover operator set %s --role %s --logs --key FILE", p.Name, p.Level)
+	}
+	return err
+}
+
+// Logs ends within a second if its caller loses the right to read logs. That, unlike a change of role, closes no
+// connection.
+func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		if wait.Until(ctx, time.Second, func() bool { return !base.MayReadLogs(ctx, s.node) }) {
+			p, _ := link.PeerFrom(ctx)
+			cancel(mayNotReadLogs(p))
+		}
+	}()
+	err := s.Coordinator.Logs(ctx, name, opts, w)
+	if cause := context.Cause(ctx); cause != nil && errs.KindOf(cause) == errs.Forbidden {
+		return cause
+	}
+	return err
+}
+
+// Drills leaves out what the commands of probes have printed, unless the caller may read logs.
+func (s service) Drills(ctx context.Context, name string) ([]api.Drill, error) {
+	all, err := s.Coordinator.Drills(ctx, name)
+	if base.MayReadLogs(ctx, s.node) {
+		return all, err
+	}
+	for i := range all {
+		all[i].Results = slices.Clone(all[i].Results) // the record shares them
+		for j := range all[i].Results {
+			result := &all[i].Results[j]
+			result.Probes = slices.Clone(result.Probes)
+			for k, p := range result.Probes {
+				if len(p.Probe.Command) > 0 {
+					result.Probes[k].Said = ""
+				}
+			}
+		}
+	}
+	return all, err
 }
 
 // Continue lets only operators go back to a fenced copy: that loses data, and with a false Off makes two copies.

@@ -22,6 +22,7 @@ import (
 var admitted = map[api.Need][]string{
 	api.NeedMember:   {"viewer", "mover", "operator", "admin", "worker", "coordinator"},
 	api.NeedMover:    {"mover", "operator", "admin"},
+	api.NeedLogs:     {"operator", "admin"},
 	api.NeedOperator: {"operator", "admin"},
 	api.NeedAdmin:    {"admin"},
 	api.NeedWorker:   {"worker"},

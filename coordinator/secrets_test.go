@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/labels"
 	"drover/internal/model/migration"
@@ -50,7 +52,6 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"GET /v1/maintenances/{name}/events": {{"/v1/maintenances/m/events", ""}},
 	"GET /v1/groups":                     {{}},
 	"POST /v1/workloads/{name}/doctor":   {{"/v1/workloads/redis/doctor", `{"target":"beta"}`}},
-	"POST /v1/workloads/{name}/logs":     {{"/v1/workloads/redis/logs", `{}`}},
 	"POST /v1/workloads/{name}/continue": {{"/v1/workloads/redis/continue", `{}`}},
 	"POST /v1/migrations":                {{"", `{"workload":"web","to":"gamma"}`}},
 	"POST /v1/migrations/{id}/abort":     {{"/v1/migrations/{moving}/abort", `{}`}},
@@ -127,7 +128,7 @@ func TestNoRouteBelowOperatorRevealsASecret(t *testing.T) {
 		}
 
 		for _, route := range api.Routes {
-			if route.Need == api.NeedOperator || route.Need == api.NeedAdmin {
+			if route.Need == api.NeedLogs || route.Need == api.NeedOperator || route.Need == api.NeedAdmin {
 				continue
 			}
 			if len(belowOperator[route.Pattern]) == 0 {
@@ -157,6 +158,33 @@ func TestNoRouteBelowOperatorRevealsASecret(t *testing.T) {
 		for _, path := range []string{"/v1/workloads/redis", "/v1/maintenances"} {
 			if reply := must(rawReply(t.Context(), c.pool, "GET", path, ""))(t); !strings.Contains(reply, secretMark) {
 				t.Errorf("not even an admin finds the mark in %s: %s", path, reply)
+			}
+		}
+	})
+}
+
+func TestLogsTakeARightThatAViewerCanBeGiven(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withSecrets()
+		drill := must(c.any().Drills(t.Context(), "redis"))(t)[0]
+		drill.ID, drill.Results = "drill-said", slices.Clone(drill.Results)
+		drill.Results[0].Probes = []workerapi.ProbeResult{{Probe: workerapi.Probe{Command: []string{"ask"}}, Said: secretMark}}
+		must(0, c.leader().node.Record(t.Context(), record.DrillPut{Drill: drill}))(t)
+
+		key, viewer := c.keyed("ann")
+		defer viewer.Close()
+		for _, granted := range []bool{false, true, false} {
+			must(0, c.any().SetOperator(t.Context(), api.Operator{Name: "ann", Key: key, Role: pki.LevelViewer, Logs: granted}))(t)
+			if _, err := rawReply(t.Context(), viewer, "POST", "/v1/workloads/redis/logs", "{}"); (err == nil) != granted {
+				t.Errorf("with the right %t, logs: %v", granted, err)
+			}
+			if reply := must(rawReply(t.Context(), viewer, "GET", "/v1/drills", ""))(t); strings.Contains(reply, secretMark) != granted {
+				t.Errorf("with the right %t, drills: %s", granted, reply)
+			}
+			for _, path := range []string{"/v1/health", "/v1/workloads/redis", "/v1/explanation?name=redis"} {
+				if reply := must(rawReply(t.Context(), viewer, "GET", path, ""))(t); strings.Contains(reply, secretMark) {
+					t.Errorf("%s: %s", path, reply)
+				}
 			}
 		}
 	})

@@ -89,7 +89,7 @@ func (c *Coordinator) Handler() http.Handler {
 
 // ownHandler returns the handler of the calls that this coordinator answers itself.
 func (c *Coordinator) ownHandler() http.Handler {
-	usual := api.NewHandler(c.API(), authorize)
+	usual := api.NewHandler(c.API(), c.authorize)
 	pods := podrole.Handler(api.CallsOf(c.API()), usual) // no need admits the role pods
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p, _ := link.PeerFrom(r.Context()); p.Role == pki.RoleOperator && p.Level == pki.LevelPods {
@@ -142,11 +142,22 @@ func endAtLength(out *http.Request) {
 	}
 }
 
-// authorize says whether the caller may use routes with that need.
+// authorize says whether the caller may use routes with that need, by their role or by a right of their own.
+func (c *Coordinator) authorize(ctx context.Context, need api.Need) error {
+	if _, named := link.PeerFrom(ctx); named && need == api.NeedLogs && base.MayReadLogs(ctx, c.node) {
+		return nil
+	}
+	return authorize(ctx, need)
+}
+
+// authorize says whether the caller's role may use routes with that need.
 func authorize(ctx context.Context, need api.Need) error {
 	p, ok := link.PeerFrom(ctx)
 	if ok && need.Admits(p) {
 		return nil
+	}
+	if need == api.NeedLogs {
+		return mayNotReadLogs(p)
 	}
 	err := errs.New(errs.Forbidden, "%s may not do this: it takes a caller of the role %s", p, need)
 	if p.Role == pki.RoleOperator && (need == api.NeedMover || need == api.NeedOperator || need == api.NeedAdmin) {

@@ -15,22 +15,24 @@ import (
 var (
 	pageOperatorList = page{
 		use: "operators", short: "list the people who may use the cluster",
-		long:    `Lists the operators: name, role and public key.`,
+		long:    `Lists the operators: name, role and public key. "+logs" marks a viewer or a mover who may read logs.`,
 		example: `drover list operators`,
 	}
 	pageOperatorSet = page{
 		use: "set NAME", short: "grant a person access, or change their role or key",
 		long: `Registers a person's public SSH key with a role:
 
-  viewer    can view the cluster, including service output
+  viewer    can view the cluster
   mover     can also move and resume services, and drain and cordon hosts
-  operator  can also start, stop, checkpoint, restore and remove services
+  operator  can also start, stop, restore and remove services, and read logs
   admin     can also create tokens, manage operators and remove hosts
   pods      can only move the pods of Kubernetes; it is for drover-kube
 
+Logs may hold secrets. --logs lets a viewer or a mover read them; without the flag, that right is taken away.
+
 An operator is root on every host: services run as root by default and can mount any directory. If such a host also runs a coordinator, an operator can read the cluster's key and act as an admin. Use mover for people who only move services.
 
-A change applies at once and closes the person's open connections. Their client.yaml needs the cluster's authority line and the coordinators' addresses. Their key can be in a file or an SSH agent.`,
+A change applies at once; a new role or key closes the person's open connections. Their client.yaml needs the cluster's authority line and the coordinators' addresses. Their key can be in a file or an SSH agent.`,
 		example: `drover operator set alice --role operator --key ~/alice.pub
 drover operator set alice --role viewer --key "ssh-ed25519 AAAA… alice"`,
 		exits: exits{
@@ -85,6 +87,7 @@ func (a *app) cmdOperatorSet() *cobra.Command {
 		return a.Show(render.Operators{op})
 	})
 	cmd.Flags().StringVar(&op.Role, "role", pki.LevelOperator, "viewer, mover, operator, admin or pods")
+	cmd.Flags().BoolVar(&op.Logs, "logs", false, "let a viewer or a mover read the output of services")
 	cmd.Flags().StringVar(&op.Key, "key", "", "public SSH key, or its file; required")
 	return cmd
 }

@@ -102,6 +102,8 @@ type Operator struct {
 	Name string `json:"name"`
 	Key  string `json:"key"`  // authorized_keys form
 	Role string `json:"role"` // "viewer", "mover", "operator", "admin"
+	// Logs lets a viewer or a mover read the output of services, as operators and admins always may.
+	Logs bool `json:"logs,omitempty" since:"10"`
 }
 
 // Heartbeat is the report that a worker sends about once a second.

@@ -11,6 +11,7 @@ type Need string
 const (
 	NeedMember   Need = "member"   // a worker, a coordinator or any operator, viewers included; not token holders
 	NeedMover    Need = "mover"    // an operator with the level mover or higher
+	NeedLogs     Need = "logs"     // as NeedOperator; the coordinator also admits a person with Operator.Logs
 	NeedOperator Need = "operator" // an operator with the level operator or higher
 	NeedAdmin    Need = "admin"
 	NeedWorker   Need = "worker"
@@ -25,7 +26,7 @@ func (n Need) Admits(p pki.Principal) bool {
 		return p.Role == pki.RoleWorker || p.Role == pki.RoleCoordinator || p.AtLeast(pki.LevelViewer)
 	case NeedMover:
 		return p.AtLeast(pki.LevelMover)
-	case NeedOperator:
+	case NeedOperator, NeedLogs:
 		return p.AtLeast(pki.LevelOperator)
 	case NeedAdmin:
 		return p.AtLeast(pki.LevelAdmin)
@@ -43,7 +44,7 @@ func (n Need) Admits(p pki.Principal) bool {
 // with expired certificates can call, because those need only small requests.
 func (n Need) maxBody() int64 {
 	switch n {
-	case NeedMember, NeedRenew, NeedJoin:
+	case NeedMember, NeedLogs, NeedRenew, NeedJoin:
 		return 64 << 10
 	}
 	return rpc.MaxBody

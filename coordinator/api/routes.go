@@ -150,7 +150,7 @@ var (
 			return c.Doctor(ctx, name, in.Target)
 		})
 	callUnknown = call.Plain(row("POST /v1/unknown", NeedOperator), Calls.Unknown)
-	callLogs    = call.NameBodyStream(row("POST /v1/workloads/{name}/logs", NeedMember).CheckName(validWorkload),
+	callLogs    = call.NameBodyStream(row("POST /v1/workloads/{name}/logs", NeedLogs).CheckName(validWorkload),
 		func(c Calls, ctx context.Context, name string, in workerapi.LogOptions, send func([]byte) error) error {
 			return c.Logs(ctx, name, in, pieces(send))
 		})

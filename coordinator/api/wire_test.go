@@ -354,7 +354,7 @@ func TestNoCallGoesPastAuthorization(t *testing.T) {
 
 func TestOnlyReadingIsForEveryMember(t *testing.T) {
 	reads := "Overview Health Explain " +
-		"Maintenances WatchMaintenance Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
+		"Maintenances WatchMaintenance Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor"
 	members := func(_ context.Context, need Need) error {
 		if need != NeedMember {
 			return errs.New(errs.Forbidden, "no")

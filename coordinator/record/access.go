@@ -91,6 +91,9 @@ func (o OperatorSet) apply(s *State, _ meta) error {
 		if s.FormatNow() < roleSince[op.Role] {
 			return conflict("a coordinator of an older release does not know the role %s", op.Role).WithNext("upgrade all coordinators: drover status names the older ones")
 		}
+		if op.Logs && op.Role == "pods" {
+			return errs.New(errs.Invalid, "the role pods cannot read logs")
+		}
 		if op.Name == "" || op.Key == "" {
 			return errs.New(errs.Invalid, "an operator needs a name and a key")
 		}

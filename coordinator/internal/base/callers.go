@@ -27,6 +27,19 @@ func StillEntitled(r RecordReader, author string, need api.Need) error {
 	return errs.New(errs.Forbidden, "%s asked for it, and no longer has the role %s", p.Name, need)
 }
 
+// MayReadLogs reports whether the caller may see what services have printed. A call that names no caller comes from this
+// process.
+func MayReadLogs(ctx context.Context, r RecordReader) (may bool) {
+	p, ok := link.PeerFrom(ctx)
+	if !ok || api.NeedLogs.Admits(p) {
+		return true
+	}
+	if p.Role == pki.RoleOperator {
+		r.Read(func(s *record.State) { may = s.Operators[p.Name].Logs })
+	}
+	return may
+}
+
 // CallerHeader names the user on whose behalf a coordinator forwards a call. It is trusted only from a coordinator.
 const CallerHeader = "Drover-Caller"
 

@@ -39,10 +39,17 @@ func (mb *Members) Operators(context.Context) ([]api.Operator, error) {
 	return base.Sorted(mb.node.View().Operators), nil
 }
 
+// logsFormat is the first format that has api.Operator.Logs.
+const logsFormat = 10
+
 // SetOperator adds or updates a user. An empty role removes the user.
 func (mb *Members) SetOperator(ctx context.Context, op api.Operator) error {
 	if err := pki.ValidName(op.Name); err != nil {
 		return err
+	}
+	if op.Logs && mb.node.Format() < logsFormat {
+		return errs.New(errs.Conflict, "a coordinator of an older release does not know the right to read logs").
+			WithNext("upgrade all coordinators: drover status names the older ones")
 	}
 	if op.Role != "" {
 		key, err := pki.ParsePublicKey(op.Key)

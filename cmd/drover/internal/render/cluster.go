@@ -170,6 +170,9 @@ func (v Token) WriteText(w io.Writer) {
 func (v Operators) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, o := range v {
+		if o.Logs {
+			o.Role += "+logs"
+		}
 		rows = append(rows, []string{o.Name, o.Role, o.Key})
 	}
 	Table(w, "NAME ROLE KEY", rows)

@@ -54,11 +54,12 @@ func (t Tree) Ask(ctx context.Context, req workerapi.ProbeRequest, began time.Ti
 	deadline, _ := ctx.Deadline() // a dial sees it before ctx does
 	for _, p := range req.Probes {
 		r := workerapi.ProbeResult{Probe: p}
+		var failure error // without a command's output: the error goes to every viewer
 		for !r.Passed && ctx.Err() == nil {
 			said, err := t.askOnce(ctx, p)
 			r.Passed = err == nil
 			if r.Passed || r.Said == "" || ctx.Err() == nil && time.Now().Before(deadline) { // keep the earlier output if the deadline cut this attempt short
-				r.Said = said
+				r.Said, failure = said, err
 			}
 			if r.Passed {
 				r.After = time.Since(began)
@@ -73,7 +74,7 @@ func (t Tree) Ask(ctx context.Context, req workerapi.ProbeRequest, began time.Ti
 		}
 		all = append(all, r)
 		if !r.Passed {
-			return all, errs.New(errs.Failed, "%s has not passed within %s: %s", p, within, r.Said).WithNext("check the probe, give it more time, or see whether it needs another host that cannot be reached")
+			return all, errs.New(errs.Failed, "%s has not passed within %s: %v", p, within, cmp.Or(failure, ctx.Err())).WithNext("check the probe, give it more time, or see whether it needs another host that cannot be reached")
 		}
 	}
 	return all, nil

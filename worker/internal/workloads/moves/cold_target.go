@@ -151,7 +151,7 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 			return 0, false, noStart(errs.New(errs.Failed, "its keeper or its worker has died meanwhile"))
 		case st.Exited:
 			end := restart.OwnEnd(st.At, supervisor.Exit{Known: st.Known, Code: st.Code, Signal: st.Signal})
-			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.stderrEnd(ctx)))
+			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.logStderrEnd(ctx)))
 		}
 		return st.Pid, true, nil
 	}
@@ -170,8 +170,9 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 	}
 }
 
-// stderrEnd returns the end of the program's standard error for a message, because its output here is about to go.
-func (s *reservation) stderrEnd(ctx context.Context) string {
+// logStderrEnd puts the end of the program's standard error into the worker's log, because its output here is about to
+// go. It returns words for a message that say so. Every viewer can read that message, so it quotes nothing.
+func (s *reservation) logStderrEnd(ctx context.Context) string {
 	const most = 300
 	var text strings.Builder
 	// it may have none
@@ -180,7 +181,8 @@ func (s *reservation) stderrEnd(ctx context.Context) string {
 	if said == "" {
 		return ""
 	}
-	return fmt.Sprintf("; its standard error ends with %q", said[max(0, len(said)-most):])
+	s.mover.Log.Warn("a workload has not started after a cold move", "workload", s.e.Name, "stderr", said[max(0, len(said)-most):])
+	return "; the end of its standard error is in the log of the target's worker"
 }
 
 // acceptStartedLocked is Accept for a cold move. The firewall barrier keeps clients out until Serve.
@@ -214,7 +216,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
-		err = errs.New(errs.Failed, "it has ended at once%s", s.stderrEnd(ctx))
+		err = errs.New(errs.Failed, "it has ended at once%s", s.logStderrEnd(ctx))
 	}
 	if err != nil {
 		return err
