@@ -26,7 +26,7 @@
 // Besides written pages, the freeze treats these as changed:
 //
 //   - shared and file-backed memory, mappings not yet tracked, and pages that could not be read;
-//   - all memory of a process that has a file open with O_DIRECT, an io_uring or pinned pages (VmPin);
+//   - all memory of a process that has a file open with O_DIRECT or on FUSE, an io_uring or pinned pages (VmPin);
 //   - pages found by the last round. A device, FUSE or process_vm_writev may have pinned one before it was protected.
 //     Only the freeze guarantees that no call of the tree is in progress.
 //
@@ -35,7 +35,6 @@
 //
 // # Limits of the wp tracker
 //
-//   - Direct I/O without O_DIRECT, such as FUSE direct_io, is missed if it stays in flight for longer than a round.
 //   - A round splits a shared mapping that begins to grow, or is replaced by a larger one, between two of the tracker's
 //     system calls. The program's next mremap of that mapping then fails with EFAULT.
 //   - The first write to a page after each round causes a page fault and splits a huge page. After a rollback,

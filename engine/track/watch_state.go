@@ -1,10 +1,14 @@
 package track
 
 import (
+	"bytes"
 	"errors"
+	"os"
 	"slices"
 	"strings"
+	"sync"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/fdtable"
@@ -89,6 +93,7 @@ func (w *unsettled) unsure() []span {
 // The kernel and devices write to pinned pages past the page tables, at any time after a page was protected.
 var (
 	errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
+	errFUSE   = errors.New("it has a file open on FUSE, which may do direct I/O: such writes to its memory cannot be tracked")
 	errPinned = errors.New("it may have pinned memory, for io_uring or a device: writes to that cannot be tracked")
 )
 
@@ -97,13 +102,35 @@ func checkUnpinned(pid int) error {
 	if proc.Status(pid).Int("VmPin") > 0 {
 		return errPinned
 	}
+	fuse := sync.OnceValue(func() []int { return fuseMounts(pid) })
 	for d := range fdtable.NotConnections(pid) {
-		switch to := d.Target(); {
-		case to == "anon_inode:[io_uring]": // VmPin can omit the buffers of a process with CAP_IPC_LOCK
+		to := d.Target()
+		if to == "anon_inode:[io_uring]" { // VmPin can omit the buffers of a process with CAP_IPC_LOCK
 			return errPinned
-		case strings.HasPrefix(to, "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0:
+		}
+		if !strings.HasPrefix(to, "/") {
+			continue
+		}
+		info := proc.FDInfo(pid, d.FD)
+		if info.OpenFlags()&unix.O_DIRECT != 0 {
 			return errDirect
+		}
+		if slices.Contains(fuse(), info.Int("mnt_id")) {
+			return errFUSE
 		}
 	}
 	return nil
+}
+
+// fuseMounts returns the ids of a process's mounts whose server can choose direct I/O without the program asking for it.
+// It does not call statfs(2), which would wait for that server.
+func fuseMounts(pid int) (ids []int) {
+	text, _ := os.ReadFile(proc.Path(pid, "mountinfo")) // a process that has ended has no files
+	table, _ := mountinfo.GetMountsFromReader(bytes.NewReader(text), nil)
+	for _, m := range table {
+		if kind, _, _ := strings.Cut(m.FSType, "."); kind == "fuse" || kind == "fuseblk" || kind == "virtiofs" {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }

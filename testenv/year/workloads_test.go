@@ -114,6 +114,9 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 			line += " --volume /srv/" + d.name + "-conf:" + readOnlyVolume + ":ro"
 		}
 	}
+	if d.kind == unit && !old { // hosts patch its program at different times
+		line += " --accept differs:" + ledger
+	}
 	if w.inNetwork(d) {
 		line += " --network site --address " + w.addressOf(d)
 	} else if d.address != "" {

@@ -54,7 +54,8 @@ func (i Inventory) ForCold() Inventory {
 		OwnNetNS: i.OwnNetNS, OwnPidNS: i.OwnPidNS, MAC: i.MAC, Listeners: unconnected(i.Listeners), OwnListeners: unconnected(i.OwnListeners),
 		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
 		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
-		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated,
+		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated, Installed: i.Installed, Packages: i.Packages,
+		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy},
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
 	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })

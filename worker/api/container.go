@@ -23,6 +23,10 @@ type Container struct {
 	Masks    map[string]bool     `json:"masks,omitempty"`    // paths hidden from it, and whether its host has them
 	AppArmor string              `json:"apparmor,omitempty"`
 
+	// Contents has a digest of all the files at each of Paths, UnitFiles and UnitPaths that must be equal on the target. It
+	// is "" if they cannot be compared. Only the doctor sets it.
+	Contents map[string]string `json:"contents,omitempty" since:"10"`
+
 	Unit      ContainerUnit `json:"unit,omitzero"`
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move

@@ -50,6 +50,10 @@ type Inventory struct {
 	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 means equal to RSS
 	// Unit is the systemd service that the tree was adopted from. The target's systemd takes it over.
 	Unit string `json:"unit,omitempty" since:"3"`
+	// UnitOutline says what a target that lacks Unit, or has other files of it, needs to know.
+	UnitOutline UnitOutline `json:"unit_outline,omitzero" since:"10"`
+	// Packages has the versions of the packages of its programs and its unit when it was started, by their names.
+	Packages map[string]string `json:"packages,omitempty" since:"10"`
 	// Boots is true if the source starts Unit at boot. The target will then do the same.
 	Boots bool `json:"boots,omitempty" since:"4"`
 	// Hardening lists the sandboxing settings of Unit. DeniesWriteExec is set for a tree with MemoryDenyWriteExecute=. It
@@ -123,6 +127,17 @@ type Inventory struct {
 	OwnListeners []Listener `json:"own_listeners,omitempty" since:"7"`
 	ColdFindings []Finding  `json:"cold_findings,omitempty" since:"7"`
 	Cold         bool       `json:"cold,omitempty" since:"7,needed"`
+}
+
+// UnitOutline describes a service's unit on its source.
+type UnitOutline struct {
+	// File defines the unit, and Cgroup is where it runs, below the mount point. Both are set only if File can come along.
+	File   string `json:"file,omitempty"`
+	Cgroup string `json:"cgroup,omitempty"`
+	// Requires lists the services without which it does not start.
+	Requires []string `json:"requires,omitempty"`
+	// SetBy has the file that sets a line of Inventory.Hardening, by the name of the setting. It omits the files of packages.
+	SetBy map[string]string `json:"set_by,omitempty"`
 }
 
 // StaysStopped returns the processes that stay stopped when the tree is continued.

@@ -193,6 +193,8 @@ func TestAContainerOfDockerJoinsANetworkThatIsInUse(t *testing.T) {
 	s := dockerCluster(t, "")
 	on(t, s.Alpha, "docker network create edge; for name in db other; do docker run -d --name $name --init --network edge small sleep inf; done")
 	s.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha")
+	s.Refuses(t, errs.Refused, []string{"finds by name in network edge: other"}, "migrate", "db", "--to", "beta")
+	s.Do(t, "update", "db", "--accept", "neighbours:edge")
 	s.Move(t, "db", "beta")
 	s.Refuses(t, errs.Refused, []string{"takes no fixed address"}, "migrate", "db", "--to", "alpha")
 	on(t, s.Alpha, `docker rm --force other; docker network rm edge; docker network create --subnet 172.18.0.0/16 edge

@@ -2,7 +2,6 @@ package programs
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"drover/coordinator/api"
@@ -31,9 +30,8 @@ END
 	s.Refuses(t, errs.Refused, []string{"other-x-1", "/srv/shop/compose.yaml"}, "migrate", "shop", "--to", "beta")
 	const has = "docker image inspect -f '{{.Id}}' small; docker ps --all --quiet; find /srv | sort; cat compose.yaml"
 	before := on(t, s.Beta, shop+"docker compose down >&2; docker create --name theirs small x >&2; "+has)
-	if said := s.Do(t, "doctor", "shop", "--to", "beta"); !strings.Contains(said, "container theirs") {
-		t.Errorf("the doctor does not warn of the image's name:\n%s", said)
-	}
+	s.Refuses(t, errs.Refused, []string{"container theirs", "compose cannot read it"}, "migrate", "shop", "--to", "beta")
+	s.Do(t, "update", "db", "--accept", "image:small", "--accept", "project:shop")
 
 	t.Log("a rollback leaves both hosts as they were")
 	failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "kill -9 $(pgrep -x redis-server)") })

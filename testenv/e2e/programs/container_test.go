@@ -81,6 +81,11 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 		podman exec db sh -ec 'echo $var; cat /run/secrets/*; echo /etc/* /etc/skel/.[a-z]* /conf/* /data/.[a-z]* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn \
 			/etc/debian_version /new /data/f /own/f /dev/shm/f /scratch/f'`
 	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
+	s.Refuses(t, errs.Refused, []string{"secret word has other content"}, "migrate", "db", "--to", "beta")
+	on(t, s.Beta, "touch /etc/redis/never-opened")
+	s.Do(t, "update", "db", "--accept", "secret:word")
+	s.Refuses(t, errs.Refused, []string{"/etc/redis, which differs"}, "migrate", "db", "--to", "beta")
+	on(t, s.Beta, "rm /etc/redis/never-opened")
 	// The server speaks first on this connection: that needs the host to remember where it is forwarded from.
 	subscriber := dialLine(t, s, containerAddress, "6379")
 	if _, err := subscriber.ask("SUBSCRIBE news"); err != nil {

@@ -252,6 +252,10 @@ func moveDockerKinds(t *testing.T, settings string) {
 				}
 			}()
 			s.Do(t, adopt...)
+			if strings.Contains(options, "--log-driver local") {
+				s.Refuses(t, errs.Refused, []string{"its log driver is local"}, "migrate", "db", "--to", "beta")
+				s.Do(t, "update", "db", "--accept", "log:local")
+			}
 			ask := func(int) error { return nil }
 			if !strings.Contains(options, "--network none") {
 				ask = redisClient(t, s, containerAddress, 0)

@@ -61,8 +61,11 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	if a := s.Ask(t, adopt...); !hasAll(a.Complaint, "report.timer", "inbox.path", "till.socket", "cron.d/till#note", "root#tar") {
 		t.Fatalf("the adoption does not name all jobs: %s", a)
 	}
-	finds(t, doctorAccepts(t, s, "till", "beta"), "WARNING jobs alpha", "/etc/cron.monthly/till")
+	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO jobs alpha", "/etc/cron.monthly/till")
 	s.Do(t, "update", "till", "--job", "/var/spool/cron/crontabs/root#tar", "--job", "/etc/cron.monthly/till")
+	on(t, s.Beta, "install /usr/bin/zcat /etc/cron.monthly/till")
+	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO jobs beta", "another job /etc/cron.monthly/till")
+	on(t, s.Beta, "rm /etc/cron.monthly/till")
 	on(t, s.Alpha, "echo V=2 >/etc/default/till; echo '# 2' >>/opt/till/app.py")
 
 	t.Log("a rollback leaves both hosts as they were")
@@ -115,10 +118,11 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	on(t, s.Beta, "test $(systemctl show -P ActiveEnterTimestampMonotonic tick.timer) = 0")
 	s.Do(t, "unprotect", "till")
 
-	t.Log("what cannot come along is a problem until it is settled")
+	t.Log("what cannot come along refuses, and if accepted is a problem until it is settled")
 	const grow = "truncate -s 5M /opt/till/model; touch -d 2020-01-01 /opt/till/*"
 	on(t, s.Alpha, grow+"; echo V=4 >/etc/default/till")
-	finds(t, doctorAccepts(t, s, "till", "beta"), "WARNING start files beta", "--volume /opt/till")
+	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO start files beta", "--volume /opt/till")
+	s.Do(t, "update", "till", "--accept", "differs:/opt/till")
 	s.Move(t, "till", "beta", "--mode", "cold")
 	on(t, s.Beta, "grep -az V=4 /proc/$(systemctl show -P MainPID till)/environ")
 	s.AwaitProblem(t, reason.StartFilesDiffer, "beta")
@@ -135,7 +139,7 @@ func TestJobsEndWithTheLeaseWhileTheWorkerIsDown(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, tillService+tillJobs)
 	on(t, s.Beta, tillService)
-	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
+	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha", "--job", "/var/spool/cron/crontabs/root#tar:stay", "--accept", "job:/etc/cron.monthly/till")
 	s.Do(t, "protect", "till", "--every", "1h", "--auto", "--lease", "10s")
 	s.AwaitWorkload(t, "till", "its lease is confirmed", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
 	soon(t, s.Alpha, "grep this-boot /etc/cron.d/till")

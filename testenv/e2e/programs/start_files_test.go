@@ -52,10 +52,9 @@ func TestWhatAServiceWritesBesideItsCodeMovesAlong(t *testing.T) {
 	if a := s.Ask(t, "doctor", "tally", "--to", "beta"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally/n/", "--volume /opt/tally`") {
 		t.Fatalf("the doctor lets it go on with beta's old files: %s", a)
 	}
-	if a := s.Ask(t, "protect", "tally", "--every", "1h"); !hasAll(a.String(), "--volume /opt/tally`") {
-		t.Errorf("nothing says that its points lack its files: %s", a)
+	if a := s.Ask(t, "protect", "tally", "--every", "1h"); a.Code == 0 || !hasAll(a.String(), "--volume /opt/tally`") {
+		t.Errorf("it is protected by points that lack its files: %s", a)
 	}
-	s.Do(t, "unprotect", "tally")
 	s.Do(t, "update", "tally", "--volume", "/opt/tally")
 	s.Move(t, "tally", "beta", "--mode", "cold")
 	on(t, s.Beta, hasSavedMuch+hasNoGap)

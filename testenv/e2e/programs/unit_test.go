@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -133,10 +134,42 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 	}
 }
 
-func TestAUnitThatIsInstalledAfterTheMoveStartsNoSecondCopy(t *testing.T) {
+// packageBeats puts the unit on alpha where a package would, so that it cannot come along.
+const packageBeats = `systemctl -q disable beats; mv /etc/systemd/system/beats.service /usr/lib/systemd/system; systemctl -q enable --now beats`
+
+func TestAUnitComesAlongToAHostThatLacksIt(t *testing.T) {
 	s := unitCluster(t)
 	startBeats(t, s)
 	s.Do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
+	first := beatsProperty(t, s, "MainPID")
+	failsProbation(t, s, "beats", s.Beta, func() { on(t, s.Beta, "kill -9 $(pgrep -f '[b]eats.py')") })
+	soon(t, s.Beta, "! ls /etc/systemd/system | grep beats && [ ! -e /sys/fs/cgroup/system.slice/beats.service ]")
+
+	t.Log("no package of its program goes back")
+	const setVersion = `sed -i '/^Package: python3.*-minimal$/,/^$/s/^Version: %s/Version: %s/' /var/lib/dpkg/status`
+	on(t, s.Beta, fmt.Sprintf(setVersion, "3", "2"))
+	s.Refuses(t, errs.Refused, []string{"would go back from python3"}, "migrate", "beats", "--to", "beta")
+	on(t, s.Beta, fmt.Sprintf(setVersion, "2", "4"))
+
+	s.Move(t, "beats", "beta")
+	on(t, s.Beta, `systemctl is-enabled beats; [ "$(pgrep -f '[b]eats.py')" = $(systemctl show -P MainPID beats) ]; [ ! -e /srv/done ]`)
+	finds(t, doctorAccepts(t, s, "beats", "alpha"), "GO service manager alpha") // it still runs alpha's version
+	w := s.Workload(t, "beats")
+	on(t, s.Beta, "systemctl kill -s KILL beats")
+	awaitNext(t, s, w, workload.Crashed)
+	finds(t, doctorRefuses(t, s, "beats", "alpha"), "NO-GO packages alpha", "--accept package:python3")
+	if left := serviceProcesses(t, s.Alpha); left != "" {
+		t.Errorf("process %s has moved, and alpha has %s", first, left)
+	}
+}
+
+func TestAUnitThatIsInstalledAfterTheMoveStartsNoSecondCopy(t *testing.T) {
+	s := unitCluster(t)
+	startBeats(t, s)
+	on(t, s.Alpha, packageBeats)
+	s.Do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
+	s.Refuses(t, errs.Refused, []string{"no unit beats.service"}, "migrate", "beats", "--to", "beta")
+	s.Do(t, "update", "beats", "--accept", "unit:beats.service")
 	first := beatsProperty(t, s, "MainPID")
 	failsProbation(t, s, "beats", s.Beta, func() { on(t, s.Beta, "kill -9 "+first) })
 	on(t, s.Beta, "[ ! -e /etc/systemd/system/beats.service.d ]")
@@ -163,8 +196,9 @@ func TestAUnitThatIsInstalledAfterTheMoveStartsNoSecondCopy(t *testing.T) {
 func TestAUnitThatItsTargetLacksIsDisarmedForAServiceThatWasAdoptedByPid(t *testing.T) {
 	s := unitCluster(t)
 	startBeats(t, s)
+	on(t, s.Alpha, packageBeats)
 	first := beatsProperty(t, s, "MainPID")
-	s.Do(t, "adopt", "beats", "--pid", first, "--host", "alpha")
+	s.Do(t, "adopt", "beats", "--pid", first, "--host", "alpha", "--accept", "unit:beats.service")
 	const file = "/etc/systemd/system/beats.service"
 	installs := func() {
 		t.Helper()
@@ -189,8 +223,8 @@ func TestAUnitThatItsTargetLacksIsDisarmedForAServiceThatWasAdoptedByPid(t *test
 	s.Do(t, "rearm", "beats", "--host", "beta", "--old-data")
 
 	t.Log("and after a recovery, which brings no unit of a package along")
-	on(t, s.Alpha, "systemctl -q disable beats; mv "+file+" /usr/lib/systemd/system; systemctl -q enable --now beats")
-	s.Do(t, "adopt", "beats", "--pid", beatsProperty(t, s, "MainPID"), "--host", "alpha")
+	on(t, s.Alpha, "systemctl start beats")
+	s.Do(t, "adopt", "beats", "--pid", beatsProperty(t, s, "MainPID"), "--host", "alpha", "--accept", "unit:beats.service")
 	s.Do(t, "protect", "beats", "--every", "1h")
 	newestPoint(t, s, "beats")
 	powerOff(t, s.Alpha)

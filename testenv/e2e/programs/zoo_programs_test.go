@@ -67,7 +67,7 @@ var zoo = []zooProgram{
 	},
 	{
 		name: "rabbitmq", unit: "rabbitmq-server",
-		configure: `echo "loopback_users = none" > /etc/rabbitmq/rabbitmq.conf`,
+		configure: `cd /etc/rabbitmq; echo "loopback_users = none" > rabbitmq.conf; echo NODENAME=rabbit@localhost >> rabbitmq-env.conf`,
 		command:   []string{"rabbitmq-server"},
 		takes:     []string{"/var/lib/rabbitmq", "/var/log/rabbitmq"},
 		clients:   2, connect: rabbitClient,

@@ -15,6 +15,8 @@ type Report struct {
 	Binds   []Bind   // what it has mounted of its host's files
 	Monitor int      // the process that has the other ends of its standard streams
 	Remarks []Finding
+	// Requires lists the services without which its unit does not start, and that do not come along with that.
+	Requires []string
 
 	Neighbours []Neighbour
 	Mates      []Peer
@@ -53,6 +55,10 @@ type Finding struct {
 	Refuses      bool
 	Detail, Mend string
 	Live         bool // it refuses only what needs a dump
+	// Decision makes the doctor refuse until the operator has accepted it. An adoption, a restore and a recovery go on.
+	// OnlyMoves says that a protection does too.
+	Decision  string
+	OnlyMoves bool
 }
 
 // PortsStay is the detail of the warning for a container that publishes ports, and has no address of its own.
@@ -66,7 +72,13 @@ func (r *Findings) Refuse(fix, format string, args ...any) {
 	*r = append(*r, Finding{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
-// Note adds a finding that does not prevent the move. fix may be empty.
+// Undecided adds a finding that prevents the move until the operator has recorded decision, and returns it.
+func (r *Findings) Undecided(decision, fix, format string, args ...any) *Finding {
+	*r = append(*r, Finding{Decision: decision, Detail: fmt.Sprintf(format, args...), Mend: fix})
+	return &(*r)[len(*r)-1]
+}
+
+// Note adds a finding that does not prevent the move, because it harms nobody. fix may be empty.
 func (r *Findings) Note(fix, format string, args ...any) {
 	*r = append(*r, Finding{Detail: fmt.Sprintf(format, args...), Mend: fix})
 }

@@ -85,7 +85,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := d.inspectAttached(ctx, tree, w); err != nil {
 		return err
 	}
-	if err := services.InspectManager(ctx, tree, w, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
+	if err := services.InspectManager(ctx, tree, w, here, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
 		return errs.Wrap(err, "look for the manager of service %s", w.Name)
 	}
 	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
@@ -103,6 +103,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)
 	}
+	services.CheckNodeName(tree)
 	processes.RecordAccounts(tree)
 	if tree.Container != nil {
 		in.asOnHost()
@@ -152,7 +153,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	if !dst.machine.HasFencedCopy(inv.Workload) { // systemd takes that for a running unit
 		services.CheckUnit(f, inv, dst.services.Unit)
 	}
-	services.CheckHardening(f, inv, dst.services.Unit)
+	dst.services.CheckHardening(f, inv)
 	dst.services.CheckConfiguration(f, inv)
 	dst.sockets.CheckLogSockets(f, inv)
 	services.CheckHostServices(f, inv, services.Provides)
@@ -179,7 +180,7 @@ func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	if !dst.machine.HasFencedCopy(inv.Workload) {
 		services.CheckUnitForStart(f, inv, dst.services.Unit)
 	}
-	services.CheckHardening(f, inv, dst.services.Unit)
+	dst.services.CheckHardening(f, inv)
 	dst.services.CheckConfiguration(f, inv)
 	machine.CheckWorker(f, dst.machine.Caps)
 	return f.List

@@ -9,6 +9,7 @@ import (
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/descriptors"
 	"drover/worker/internal/doctor/machine"
@@ -22,6 +23,7 @@ func inspectContainer(ctx context.Context, w workload.Status, report *container.
 		return nil, err
 	}
 	in.tree.Inv.Container, in.tree.Inv.Listeners = &report.Needs, append(in.tree.Inv.Listeners, report.Needs.Ports...)
+	report.Needs.Contents = checks.SumContents(ctx, w.Spec, report.Needs)
 	for _, dir := range report.Volumes {
 		in.tree.Inv.Found = append(in.tree.Inv.Found, workerapi.FoundVolume{Dir: dir})
 	}
@@ -75,7 +77,7 @@ func (in *inspection) asOnHost() {
 // checkContainer asks this host's container manager whether it can take the tree. It adds nothing for other workloads.
 func checkContainer(ctx context.Context, f *base.Findings, inv workerapi.Inventory) error {
 	all, err := drivers.For(inv.Spec).Target.Check(ctx, inv)
-	addManagerFindings(f, all)
+	addManagerFindings(f, append(all, checks.SameContents(ctx, inv)...))
 	return err
 }
 
@@ -87,10 +89,25 @@ func addManagerFindings(f *base.Findings, all []container.Finding) {
 			if f.Refuse(base.ContainerCheck, r.Mend, "%s", r.Detail); r.Live {
 				f.OnlyLive()
 			}
+		case r.Decision != "":
+			f.Undecided(base.ContainerCheck, r.Decision, r.Mend, "%s", r.Detail)
+			f.List[len(f.List)-1].InPoints = r.OnlyMoves
 		case r.Mend != "":
 			f.Warn(base.ContainerCheck, r.Mend, "%s", r.Detail)
 		default:
 			f.OK(base.ContainerCheck, "%s", r.Detail)
 		}
 	}
+}
+
+// withProjectDecisions returns w's spec with the decisions of all members of its compose project. The findings about a
+// whole project are those of one member, and not always of the same.
+func withProjectDecisions(w workload.Status, here []workload.Status) workload.Spec {
+	spec := w.Spec
+	for _, other := range here {
+		if w.Project != nil && other.ProjectName() == w.Project.Name {
+			spec = spec.WithDecisions(other.Spec.Accepted, nil)
+		}
+	}
+	return spec
 }

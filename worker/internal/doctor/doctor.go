@@ -89,7 +89,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	machine.CheckPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
 	inv := in.tree.Inventory()
 	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
-	inv.Findings = workerapi.Decide(inv.Findings, w.Spec)
+	inv.Findings = workerapi.Decide(inv.Findings, withProjectDecisions(w, here))
 	inv.ColdFindings = workerapi.Decide(d.coldFindings(ctx, w, here, facts.Name), w.Spec)
 	return inv, nil
 }
@@ -111,7 +111,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		}
 	}
 	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
-	dst.services.Carried = carried
+	dst.services.Expect(inv, carried)
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take service %s", facts.Name, inv.Workload)
 	}

@@ -44,6 +44,7 @@ type Candidate struct {
 	Idle    bool   // it is a unit that is neither active nor enabled
 
 	packaged        bool // it has come with a package
+	transient       bool // it is a job of at(1), or a unit in /run
 	requires, wants []string
 	calls           []project.Call // of compose
 	text            string         // of the scripts that it runs
@@ -95,7 +96,7 @@ func (c Candidate) TieTo(s Service) (tie Tie, why string) {
 
 // CanFollow reports whether a gate can switch the job, and JSON can hold its text.
 func (c Candidate) CanFollow() bool {
-	return c.Schedule != "@reboot" && (c.Script == "" || shellScript().MatchString(c.Script)) &&
+	return !c.transient && c.Schedule != "@reboot" && (c.Script == "" || shellScript().MatchString(c.Script)) &&
 		utf8.ValidString(c.Command+c.Script+strings.Join(c.Variables, ""))
 }
 

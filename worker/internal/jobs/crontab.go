@@ -251,6 +251,18 @@ func (j Job) ReplacedScript(known []Job) (f startfiles.File, err error) {
 	return startfiles.File{Path: j.File, Sum: "own", Mode: 0o700, Modified: time.Now(), Content: text}, nil
 }
 
+// MeetsOtherScript reports whether this host runs another script of its own in the place of j, which is an Outline.
+func (j Job) MeetsOtherScript() bool {
+	info, err := os.Stat(j.File)
+	if j.ScriptSum == "" || err != nil || info.Mode()&0o100 == 0 {
+		return false
+	}
+	text, _ := os.ReadFile(j.File) // it may just have been removed
+	first, rest, _ := strings.Cut(string(text), "\n")
+	_, gatedBy := cutGate(rest)
+	return gatedBy == "" && !strings.HasPrefix(rest, retiredScript) && sumOf(first+"\n"+rest) != j.ScriptSum
+}
+
 // CheckHost fails if this host lacks what runs a job.
 func (j Job) CheckHost() error {
 	if j.File != "" && !exists(cronProgram) {

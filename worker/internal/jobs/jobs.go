@@ -6,6 +6,8 @@
 package jobs
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"path"
 	"strings"
 	"time"
@@ -34,6 +36,7 @@ type Job struct {
 	// File is a crontab, or a script in a directory such as /etc/cron.daily. Script is the text of the latter.
 	File      string   `json:"file,omitempty"`
 	Script    string   `json:"script,omitempty"`
+	ScriptSum string   `json:"script_sum,omitempty"` // only in an Outline
 	Schedule  string   `json:"schedule,omitempty"`
 	Command   string   `json:"command,omitempty"`
 	Variables []string `json:"variables,omitempty"` // the assignments above it in File
@@ -67,10 +70,16 @@ func (j Job) program() string {
 	return j.Command
 }
 
-// Outline returns what CheckHost and Name need of the job.
+// Outline returns what Name and the checks of a target need of the job.
 func (j Job) Outline() Job {
-	return Job{Unit: j.Unit, Project: j.Project, File: j.File, User: j.User, Command: j.program(), Script: j.Script[:min(len(j.Script), 2)]}
+	o := Job{Unit: j.Unit, StartsWorkload: j.StartsWorkload, Project: j.Project, File: j.File, User: j.User, Command: j.program()}
+	if j.Script != "" {
+		o.Script, o.ScriptSum = j.Script[:min(len(j.Script), 2)], sumOf(j.Script)
+	}
+	return o
 }
+
+func sumOf(script string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(script))) }
 
 // Is reports whether j and o are the same job, whatever their states.
 func (j Job) Is(o Job) bool {

@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// Survey returns this host's cron entries, its active timer and path units, and the units named in also.
+// Survey returns this host's entries of cron and at, its active timer and path units, and the units named in also.
 func Survey(ctx context.Context, units supervisor.Units, also []string) (all []Candidate, err error) {
 	names, err := units.List(ctx, "active", "*.timer", "*.path")
 	if err != nil {
@@ -50,7 +50,7 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 		}
 		all = append(all, c.withScripts())
 	}
-	return all, nil
+	return append(all, atJobs(atSpool)...), nil
 }
 
 func homeOf(name string) string {
@@ -83,14 +83,15 @@ func (j Job) asProgram(home string) startfiles.Program {
 	return p
 }
 
-// describeUnit returns the zero Candidate for a unit that has no file which a boot would find. It leaves out what a
-// package's unit runs, unless wanted is set.
+// describeUnit returns the zero Candidate for a unit that has no file. It leaves out what a package's unit runs,
+// unless wanted is set.
 func describeUnit(ctx context.Context, units supervisor.Units, name string, wanted bool) (Candidate, error) {
 	d, err := units.Describe(ctx, name)
-	if err != nil || d.File == "" || strings.HasPrefix(d.File, "/run/") {
+	if err != nil || d.File == "" {
 		return Candidate{}, err
 	}
 	c := Candidate{Job: Job{Unit: name, Starts: d.Starts, Enabled: d.Enabled}, Idle: !d.Active && !d.Enabled}
+	c.transient = strings.HasPrefix(d.File, "/run/")
 	if c.packaged = startfiles.IsPackaged(d.File) && !strings.Contains(name, "@"); c.packaged && !wanted {
 		return c, nil
 	}

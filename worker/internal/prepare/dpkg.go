@@ -19,6 +19,7 @@ type database struct {
 }
 
 type debPackage struct {
+	version   string
 	installed bool     // else its installation has not ended
 	depends   []string // without those that have alternatives
 }
@@ -42,6 +43,8 @@ func (d database) addStanza(stanza string) {
 		switch key, value, _ := strings.Cut(line, ": "); key {
 		case "Package":
 			name = value
+		case "Version":
+			p.version = value
 		case "Status":
 			state = value[strings.LastIndex(value, " ")+1:]
 		case "Depends", "Pre-Depends":

@@ -127,6 +127,7 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 	}
 	err = withQuadlet(ctx, r.Needs.Unit.Name, func(_ *dbus.Conn, q quadlet) error {
 		r.Needs.UnitFiles, r.Needs.UnitPaths = slices.Concat(q.shared, q.own), q.paths
+		r.Requires = q.others
 		r.Remarks = append(r.Remarks, q.checkSource(r.Monitor)...)
 		return nil
 	})
@@ -134,7 +135,7 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 }
 
 // checkSource checks the unit of a running container before a move. monitor is the pid of the container's conmon.
-func (q quadlet) checkSource(monitor int) (all []container.Finding) {
+func (q quadlet) checkSource(monitor int) (all container.Findings) {
 	add := func(applies, refuses bool, fix, what string, names ...string) {
 		if applies {
 			all = append(all, finding(refuses, fix, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
@@ -144,9 +145,13 @@ func (q quadlet) checkSource(monitor int) (all []container.Finding) {
 	add(q.main != monitor, true, container.FixUnit, "has another main process than its conmon, and may start a second one here")
 	add(len(q.bound) > 0, true, without, "ends with another unit (BindsTo=): ", q.bound...)
 	add(len(q.sandbox) > 0, true, "restart it with "+strings.Join(q.sandbox, ", "), "gives podman a file system of its own")
-	add(len(q.others) > 0, false, "see that the target has them, for its next start", "requires services that stay here: ", q.others...)
-	add(len(q.triggers) > 0, false, "disable them here, and enable them on the target", "is started by units that stay here: ", q.triggers...)
-	add(len(q.started) > 0, false, "mask them here, if they must not run", "starts others here when it has left (OnSuccess=): ", q.started...)
+	for _, unit := range q.triggers {
+		all.Undecided("job:"+unit, "restart it without that unit",
+			"the container's unit %s is started by %s, which would stay here", q.name, unit).OnlyMoves = true
+	}
+	for _, unit := range q.started {
+		all.Undecided("unit:"+unit, without, "the container's unit %s starts %s here when it has left (OnSuccess=)", q.name, unit).OnlyMoves = true
+	}
 	add(true, false, "", "is not started here from the first round on, until the service is back")
 	return all
 }

@@ -149,6 +149,12 @@ func (systemd) Offer(ctx context.Context, name string) (Offer, error) {
 	}, nil
 }
 
+// MayRunIn reports whether systemd could give the service this cgroup, which is below the mount point.
+func (s Service) MayRunIn(cgroup string) bool {
+	slice := filepath.Base(filepath.Dir(cgroup))
+	return cgroup == "/"+s.Name || cgroup == filepath.Join(slicePath(slice), s.Name)
+}
+
 // slicePath returns the cgroup of a slice: each dash in its name is a level (systemd.slice(5)).
 func slicePath(slice string) string {
 	name := strings.TrimSuffix(slice, ".slice")

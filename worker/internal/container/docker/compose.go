@@ -154,14 +154,19 @@ func (e *examination) project(ctx context.Context) error {
 	return e.projectVolumes(ctx, p)
 }
 
-// noteUnknown warns of the project's files that may stay behind.
+// noteUnknown reports the project's files that may stay behind.
 func (e *examination) noteUnknown(p parts) {
 	if p.Err != nil {
-		e.Note("make `docker compose config` work for root in "+p.Dir, "files of the project may stay behind, because compose cannot read it: %v", p.Err)
+		e.Undecided("project:"+p.Name, "make `docker compose config` work for root in "+p.Dir,
+			"files of the project may stay behind, because compose cannot read it: %v", p.Err)
 	}
 	_, left := p.sources()
 	for _, dir := range left {
-		e.Note("put it on the target before the next `docker compose build` there", "the build context %s is large or outside the project, and stays here", dir)
+		if isWithin(slices.Concat(e.Spec.Carried(), e.Spec.Shared()), dir) {
+			continue
+		}
+		e.Undecided("stays:"+dir, "for it to move, "+e.Spec.AgainWith([]string{dir}),
+			"the build context %s is large or outside the project, and stays here", dir)
 	}
 }
 
@@ -177,7 +182,8 @@ func checkHostFiles(c *workerapi.Container) (found container.Findings) {
 		case err != nil:
 			found.Refuse("remove it, or choose another target", "%s cannot come along: %v", path, err)
 		case fileSum(c.Origin, content) != c.Secrets[path]:
-			found.Note("compare it on both hosts; remove this one to have the source's come along", "this host has another %s, which the container gets", path)
+			found.Undecided("differs:"+path, "compare it on both hosts; remove this one to have the source's come along",
+				"this host has another %s, which the container gets", path)
 		}
 	}
 	return found

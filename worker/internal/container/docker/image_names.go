@@ -121,9 +121,9 @@ func (d manager) checkImageNames(ctx context.Context, c *workerapi.Container) (f
 		case user == "":
 			found.Note("", "image %.12s loses the name %s to the project's", bareID(has.ID), name)
 		case want.Created.After(has.created()):
-			found.Note(fix, "the name %s goes to the project's newer image, which container %s gets when it is created anew", name, user)
+			found.Undecided("image:"+name, fix, "the name %s goes to the project's newer image, which container %s gets when it is created anew", name, user)
 		default:
-			found.Note(fix, "the name %s stays with the image of container %s, which is not older: the next `docker compose up` switches to that", name, user)
+			found.Undecided("image:"+name, fix, "the name %s stays with the image of container %s, which is not older: the next `docker compose up` switches to that", name, user)
 		}
 	}
 	return found, bytes, nil

@@ -195,7 +195,7 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 		case name == defaultBridge && !exists:
 			found.Refuse("put the container into a network of its own", "docker has no default network here")
 		case why != "" && afresh && slices.ContainsFunc(addresses, isStatic):
-			found.Note(ownSubnet, "it loses its static address, and cannot be created anew with that here: %s", why)
+			found.Undecided("network:"+name, ownSubnet, "it loses its static address, and cannot be created anew with that here: %s", why)
 		case why != "" && afresh:
 			found.Note("", "it gets another address: %s", why)
 		case why != "":

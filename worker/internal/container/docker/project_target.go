@@ -21,7 +21,8 @@ func (d projects) checkProject(ctx context.Context, inv workerapi.Inventory) (fo
 		return nil, nil
 	}
 	if !slices.ContainsFunc(pluginDirs, func(dir string) bool { return container.Exists(dir + "/cli-plugins/docker-compose") }) {
-		found.Note("install the package docker-compose or docker-compose-plugin", "this host lacks docker compose, and cannot tell which files the project needs")
+		found.Undecided("package:docker-compose", "install the package docker-compose or docker-compose-plugin",
+			"this host lacks docker compose, and cannot tell which files the project needs")
 	}
 	differing := slices.DeleteFunc(sortedKeys(c.Secrets), func(path string) bool {
 		content, err := os.ReadFile(path)
@@ -39,7 +40,7 @@ func (d projects) checkProject(ctx context.Context, inv workerapi.Inventory) (fo
 				found.Refuse(fix, "container %s was created from another %s here", l.name(), path)
 				return found, nil
 			case p.Name != c.Project && l.reads(ctx, path):
-				found.Note("make it equal on both hosts, or give each project its own", "container %s uses another %s here", l.name(), path)
+				found.Undecided("differs:"+path, "make it equal on both hosts, or give each project its own", "container %s uses another %s here", l.name(), path)
 			}
 		}
 		for _, m := range l.Mounts {

@@ -70,7 +70,8 @@ func (e *examination) projectVolumes(ctx context.Context, p parts) error {
 		}
 		e.noteEnded(p)
 	} else if p.carrier == "" && len(p.ended) > 0 {
-		e.Note("to take them along, first bring the whole project back here", "a part of the project has left, so its ended containers stay here with their volumes")
+		e.Undecided("ended:"+p.Name, "to take them along, first bring the whole project back here",
+			"a part of the project has left, so its ended containers stay here with their volumes").OnlyMoves = true
 	}
 	for _, dir := range sortedSet(dirs) {
 		if !slices.ContainsFunc(e.Spec.Named(), func(v workload.Volume) bool { return mounts.Below(mounts.Resolve(v.Host), dir) }) {
@@ -81,7 +82,7 @@ func (e *examination) projectVolumes(ctx context.Context, p parts) error {
 	return nil
 }
 
-// noteEnded names the project's ended containers, and warns of what they have written outside the project.
+// noteEnded names the project's ended containers, and reports what they have written outside the project.
 func (e *examination) noteEnded(p parts) {
 	for _, l := range p.ended {
 		e.Note("", "container %s, which does not run, moves along", l.name())
@@ -91,7 +92,7 @@ func (e *examination) noteEnded(p parts) {
 			}
 			if info, err := os.Stat(m.Source); err == nil && info.IsDir() && m.Type == "bind" && m.RW && p.volumeOf(m.Source) == "" &&
 				!isWithin(slices.Concat(e.Spec.Carried(), e.Spec.Shared()), m.Source) && !slices.ContainsFunc(p.running, has) {
-				e.Note("for it to move, "+e.Spec.AgainWith([]string{m.Source}), "%s stays here, although container %s has it mounted", m.Source, l.name())
+				e.Undecided("stays:"+m.Source, "for it to move, "+e.Spec.AgainWith([]string{m.Source}), "%s stays here, although container %s has it mounted", m.Source, l.name())
 			}
 		}
 	}

@@ -66,8 +66,12 @@ func (i dockerContainer) check() (found container.Findings) {
 		{Applies: h.NetworkMode != "host" && slices.ContainsFunc(h.CapAdd, mayChangeNetwork), What: "may have changed its network",
 			Fix: "start it without --cap-add NET_ADMIN", LiveOnly: true},
 	})
-	if log := h.LogConfig.Type; log == "local" || log == "journald" {
-		found.Note("start it with --log-driver json-file", "its output so far does not move: its log driver is %s", log)
+	const fixLog = "start it with --log-driver json-file"
+	switch h.LogConfig.Type {
+	case "local":
+		found.Undecided("log:local", fixLog, "its output so far would be removed with it: its log driver is local").OnlyMoves = true
+	case "journald":
+		found.Note(fixLog, "its output so far stays in this host's journal")
 	}
 	return found
 }

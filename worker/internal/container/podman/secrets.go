@@ -131,7 +131,7 @@ func (p manager) checkSecrets(ctx context.Context, inv workerapi.Inventory, _ po
 		found.Note("", "secret %s comes along, and leaves with the container", name)
 	}
 	for _, name := range other {
-		found.Note("compare `podman secret inspect --showsecret "+name+"` on both hosts",
+		found.Undecided("secret:"+name, "compare `podman secret inspect --showsecret "+name+"` on both hosts",
 			"secret %s has other content here: the container keeps its own, and may get this one when it is restarted", name)
 	}
 	return found, err

@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/supervisor"
 )
@@ -46,13 +48,14 @@ func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 		{true, source, workerapi.Go, "same sandbox"},
 		{true, source[1:], workerapi.NoGo, "PrivateTmp=yes only on alpha"},
 		{true, append([]string{"ProtectHome=yes"}, source...), workerapi.NoGo, "ProtectHome=yes only on beta"},
-		{true, source[:1], workerapi.Go, "lacks NoNewPrivileges="},
-		{false, nil, workerapi.Go, "less confined"},
+		{true, source[:1], workerapi.NoGo, "lacks NoNewPrivileges="},
+		{false, nil, workerapi.NoGo, "less confined"},
 	} {
 		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Format: 6, Hardening: source}
 		inv.Options.Seated = c.placeholder
 		f := &base.Findings{Host: "beta"}
-		CheckHardening(f, inv, supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")})
+		dst := Target{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")}}
+		dst.CheckHardening(f, inv)
 		if got, ok := find(f.List, "hardening", c.want); !ok || len(f.List) != 1 || !strings.Contains(got.Detail, c.says) {
 			t.Errorf("%+v: %+v", c, f.List)
 		}
@@ -69,7 +72,6 @@ func TestTheDoctorTellsWhoWouldStartATreeAgain(t *testing.T) {
 		says    []string
 	}{
 		{"a service", supervisor.Watch{Service: redis}, nil, workerapi.Go, []string{"systemd's redis.service", "Restart="}},
-		{"one with a follower", supervisor.Watch{Service: redis, Starts: []string{"next.service"}}, nil, workerapi.Go, []string{"next.service", "mask"}},
 		{"a parent that lives", supervisor.Watch{Parent: "super", ParentPid: 7}, nil, workerapi.NoGo, []string{"process 7 (super)", "adopt that process"}},
 		{"another manager", supervisor.Watch{}, errs.New(errs.Refused, "runit looks after it").WithNext("sv down X"), workerapi.NoGo, []string{"runit", "sv down X"}},
 	} {
@@ -101,8 +103,7 @@ func TestTheTargetsServiceManagerIsAskedForTheService(t *testing.T) {
 		says    string
 	}{
 		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service"}, workerapi.Go, "", "takes the service over as redis.service"},
-		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service", Off: true}, workerapi.Go, workerapi.Warning, "systemctl enable redis.service"},
-		{"redis.service", supervisor.Offer{}, workerapi.Go, workerapi.Warning, "install the service here"},
+		{"redis.service", supervisor.Offer{}, workerapi.NoGo, "", "install the service here"},
 		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service", Runs: true}, workerapi.NoGo, "", "systemctl stop redis.service"},
 	} {
 		f := &base.Findings{Host: "beta"}
@@ -126,14 +127,76 @@ func find(list []workerapi.Finding, check, verdict string) (workerapi.Finding, b
 	return list[i], true
 }
 
-func TestAUnitThatRestartsDoesNotLeaveAHostThatCannotDisarmIt(t *testing.T) {
-	inv := workerapi.Inventory{Host: "alpha"}
-	inv.Spec.Find.Unit = "redis.service"
-	for _, restarts := range []bool{true, false} {
-		f := &base.Findings{}
-		CheckUnit(f, inv, supervisor.Offer{Restarts: restarts})
-		if len(f.List) != 1 || (f.List[0].Verdict == workerapi.NoGo) != restarts || !strings.Contains(f.List[0].Detail, "second copy") {
-			t.Errorf("with a restart policy %t: %+v", restarts, f.List)
+// decisions returns what an operator would have to accept.
+func decisions(list []workerapi.Finding) (all []string) {
+	for _, f := range list {
+		if f.Verdict == workerapi.NoGo {
+			all = append(all, f.Decision)
 		}
+	}
+	return all
+}
+
+func TestConfinementThatComesWithADropInIsNotLacking(t *testing.T) {
+	const dropIns = "/etc/systemd/system/web.service.d"
+	inv := workerapi.Inventory{Unit: "web.service", Format: 10, Hardening: []string{"SystemCallFilter="}}
+	inv.UnitOutline.SetBy = setBy(inv.Hardening, []container.UnitFile{
+		{Path: dropIns + "/a.conf", Content: []byte("[Service]\nSystemCallFilter = ~@mount\n")},
+		{Path: "/etc/default/web", Content: []byte("#SystemCallFilter=\n")},
+	})
+	for carried, want := range map[string][]string{dropIns: nil, "/etc/default/web": {"confinement:web.service"}} {
+		f, dst := &base.Findings{}, Target{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service"}}
+		dst.Expect(inv, []string{carried})
+		if dst.CheckHardening(f, inv); !slices.Equal(decisions(f.List), want) {
+			t.Errorf("if %s comes along: %+v", carried, f.List)
+		}
+	}
+}
+
+func TestAMissingUnitComesAlongOrRefuses(t *testing.T) {
+	const file = "/etc/systemd/system/web.service"
+	for name, c := range map[string]struct {
+		file, program string
+		sandboxed     bool
+		want          []string
+	}{
+		"it comes":               {file, "/bin/sh", false, nil},
+		"without its program":    {file, "/no/web", false, []string{"differs:/no/web"}},
+		"too late for a sandbox": {file, "/bin/sh", true, []string{""}},
+		"it is a package's":      {"", "/bin/sh", false, []string{"unit:web.service"}},
+	} {
+		inv := workerapi.Inventory{Unit: "web.service", Installed: []string{c.program}}
+		if inv.Options.Seated = c.sandboxed; c.file != "" {
+			inv.UnitOutline = workerapi.UnitOutline{File: c.file, Cgroup: "/system.slice/web.service"}
+		}
+		f, dst := &base.Findings{}, Target{}
+		dst.Expect(inv, []string{file})
+		if CheckUnit(f, inv, dst.Unit); !slices.Equal(decisions(f.List), c.want) {
+			t.Errorf("%s: %+v", name, f.List)
+		}
+	}
+}
+
+func TestWhatSystemdWouldStopOrStartOnTheSourceMovesAlongOrRefuses(t *testing.T) {
+	f := &base.Findings{}
+	w := supervisor.Watch{Service: supervisor.Systemd("db"), Bound: []string{"app.service", "side.service"}, Starts: []string{"save.service"}}
+	checkFollowers(f, w, []workload.Status{{Name: "shop", State: workload.Running, Cgroup: "/sys/fs/cgroup/system.slice/app.service"}})
+	if f.List[0].With != "shop" || !slices.Equal(decisions(f.List), []string{"unit:side.service", "unit:save.service"}) {
+		t.Errorf("%+v", f.List)
+	}
+}
+
+func TestARabbitMQIsNamedAfterItsHostUnlessItsWholeNameIsSet(t *testing.T) {
+	rabbit := []string{"beam.smp", "--", "-noshell", "-s", "rabbit", "boot"}
+	for variables, want := range map[string]bool{
+		"": true, "#NODENAME=rabbit@localhost": true, "NODENAME=bunny": true, "NODENAME=rabbit@$(hostname)": true,
+		"A=1\nNODENAME=rabbit@localhost\n": false, "RABBITMQ_NODENAME=mq@queue.example": false,
+	} {
+		if got := isNamedAfterHost(rabbit, variables); got != want {
+			t.Errorf("with %q: %t", variables, got)
+		}
+	}
+	if isNamedAfterHost([]string{"beam.smp", "-s", "ejabberd"}, "") {
+		t.Error("another program of Erlang is taken for it")
 	}
 }

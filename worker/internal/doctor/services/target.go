@@ -2,8 +2,11 @@ package services
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/supervisor"
 )
 
@@ -21,20 +24,20 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory) (dst Target, er
 	if dst.Unit, err = supervisor.Systemd(inv.Unit).Offer(ctx); err == nil {
 		err = dst.inspectConfiguration(ctx, inv)
 	}
-	if unit := staysArmed(inv); err == nil && unit != "" {
-		var here supervisor.Offer
-		here, err = supervisor.Systemd(unit).Offer(ctx)
-		dst.Unit.Restarts = here.Restarts
-	}
 	return dst, err
 }
 
-// staysArmed returns the tree's unit if its source is of 0.1.0, which neither disarms a unit nor describes it.
-func staysArmed(inv workerapi.Inventory) string {
-	if inv.Unit != "" || inv.Format >= 3 {
-		return ""
+// Expect notes the start files that come along. If the unit is among them, it stands in for one that this host lacks.
+func (dst *Target) Expect(inv workerapi.Inventory, carried []string) {
+	dst.Carried = carried
+	if !dst.HasUnit() && dst.gets(inv.UnitOutline.File) && !inv.Options.Seated { // a sandbox is made before the start files come
+		dst.Unit = supervisor.Offer{Cgroup: inv.UnitOutline.Cgroup, Off: true, Hardening: strings.Join(inv.Hardening, "\n")}
 	}
-	return supervisor.Systemd(inv.Spec.Find.Unit).Name
+}
+
+// gets reports whether a file will be equal to the source's.
+func (dst *Target) gets(file string) bool {
+	return slices.ContainsFunc(dst.Carried, func(root string) bool { return mounts.Below(root, file) })
 }
 
 // HasUnit reports whether this host's systemd has the tree's unit, and so can take the tree over.

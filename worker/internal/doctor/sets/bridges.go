@@ -3,6 +3,7 @@ package sets
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
@@ -24,7 +25,7 @@ func onBridges(here []workload.Status) (all []peers.Workload) {
 }
 
 // networkTies ties a container to the workloads that can resolve its name, because they may connect at any time, and to
-// those that its manager groups it with. It warns of the other containers in its networks.
+// those that its manager groups it with. It reports the other containers in its networks.
 func (set *search) networkTies(all ties, name string, here []workload.Status) {
 	if set.tree.Container == nil {
 		return
@@ -52,6 +53,7 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no service, %s", m.Name, m.Why)
 		}
 	}
+	set.requiredTies(all, name, here)
 	untied := map[string][]string{} // by network
 	for _, n := range set.tree.Container.Neighbours {
 		if all[workloads[n.ID]] == nil {
@@ -59,8 +61,29 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 		}
 	}
 	for _, network := range slices.Sorted(maps.Keys(untied)) {
-		f.Warn(base.ContainerCheck, "adopt those that need it, and move them along with --with",
-			"other containers in network %s lose it if they stay on this host: %s", network, base.Some(slices.Sorted(slices.Values(untied[network]))))
+		const fix = "adopt those that need it, and move them along with --with"
+		names := slices.Sorted(slices.Values(untied[network]))
+		if !slices.Contains(set.tree.Container.Needs.Resolving, network) { // nothing shows that they know each other
+			f.Warn(base.ContainerCheck, fix, "other containers in network %s lose it if they stay on this host: %s", network, base.Some(names))
+			continue
+		}
+		f.Undecided(base.ContainerCheck, "neighbours:"+network, "adopt them, so that all move together",
+			"it would be parted from the containers that it finds by name in network %s: %s", network, base.Some(names))
+	}
+}
+
+// requiredTies ties a container to the workloads that its unit requires, and refuses any other required service.
+func (set *search) requiredTies(all ties, name string, here []workload.Status) {
+	for _, unit := range set.tree.Container.Requires {
+		i := slices.IndexFunc(here, func(w workload.Status) bool {
+			return base.Alive(w.State) && slices.Contains(strings.Split(w.Cgroup, "/"), unit)
+		})
+		if i >= 0 {
+			all.add(here[i].Name, "%s requires %s", name, here[i].Name)
+			continue
+		}
+		set.tree.Findings.Undecided(base.ContainerCheck, "unit:"+unit, "adopt it, so that both move together",
+			"its unit requires %s, which stays here: its next start would use the target's, or fail", unit)
 	}
 }
 

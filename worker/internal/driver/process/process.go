@@ -156,6 +156,11 @@ func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.R
 		r.Place.Cgroup = filepath.Join(h.Mount, offer.Cgroup)
 	case s.Name == "" || !supervisor.Booted() || h.Drill, inv.Cold || r.Options.Seated: // the last two need the unit, and are refused
 		return nil
+	case inv.UnitOutline.Cgroup != "": // the unit comes with the start files
+		if !s.MayRunIn(inv.UnitOutline.Cgroup) {
+			return errs.New(errs.Invalid, "%.80q cannot be the cgroup of %s", inv.UnitOutline.Cgroup, s)
+		}
+		r.Place.Cgroup = filepath.Join(h.Mount, inv.UnitOutline.Cgroup)
 	}
 	blocked, _, err := s.Blocked(ctx)
 	r.Service = records.Service{

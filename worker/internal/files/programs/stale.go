@@ -21,7 +21,8 @@ const mostStale = 10
 var library = regexp.MustCompile(`\.so(\.[0-9.]+)?$`)
 
 // Stale returns the names of the programs and libraries that a tree maps and that a new start would not: its host has
-// replaced them, or they have come along as copies. They are sorted, and the last is "…" if there are more.
+// replaced them, or they have come along as copies. It adds the scripts and Java archives that were changed after
+// they had been started. They are sorted, and the last is "…" if there are more.
 func (t Tree) Stale() []string {
 	var bound map[string]string
 	if table, err := mounts.Of(strconv.Itoa(t.Pid)); err == nil {
@@ -38,6 +39,9 @@ func (t Tree) Stale() []string {
 				names[strings.Clone(name)] = true
 			}
 		})
+		for _, name := range t.changedScripts(pid) {
+			names[name] = true
+		}
 	}
 	all := slices.Sorted(maps.Keys(names))
 	if len(all) > mostStale {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -35,6 +36,8 @@ type Tree struct {
 	Spec workload.Spec
 	Pid  int   // its first process
 	Pids []int // all of them
+	// Began is when the tree was started, if that was on another host. Only Stale needs it.
+	Began time.Time
 }
 
 // OneNamespace reports whether all processes share their mounts. Programs are copied only for such trees.

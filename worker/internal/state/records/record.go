@@ -67,6 +67,8 @@ type Record struct {
 	Exited    time.Time `json:"exited,omitzero"`
 	// Began is when a tree that has moved here live was started. It is zero for other trees.
 	Began time.Time `json:"began,omitzero"`
+	// Packages is the Inventory.Packages of such a tree. It counts only while Began is set.
+	Packages map[string]string `json:"packages,omitempty"`
 	// Uncleared is true while an exited tree's host resources may still exist. Afterwards its address may be reused.
 	Uncleared bool `json:"uncleared,omitempty"`
 

@@ -31,6 +31,9 @@ type arrival struct {
 	Declined startfiles.Set `json:"declined,omitzero"`
 }
 
+// notInstalled is the obstacle to the drop-ins of a unit that this host lacks, and does not get.
+const notInstalled = "the service is not installed here"
+
 // plan returns where this host differs from a bundle of the workload with that spec, with what keeps it from taking each
 // root.
 func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isRestore bool) ([]startfiles.Difference, error) {
@@ -59,8 +62,8 @@ func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isR
 		case d.Obstacle != "":
 		case !spec.FindVolumes:
 			all[i].Obstacle = "the service has --no-find-volumes"
-		case startfiles.IsUnitFile(d.Root.Path) && (!supervisor.Booted() || b.Unit != "" && unit.File == "" && !isRestore):
-			all[i].Obstacle = "the service is not installed here"
+		case startfiles.IsUnitFile(d.Root.Path) && (!supervisor.Booted() || b.Unit != "" && unit.File == "" && !b.HasUnit && !isRestore):
+			all[i].Obstacle = notInstalled
 		case isRestore && slices.ContainsFunc(d.Changes, func(ch startfiles.Change) bool { return ch.From.Modified.After(b.Read) && h.UndoesEdit(ch) }):
 			all[i].Obstacle = "it was changed here after the service was saved"
 		default:

@@ -28,8 +28,10 @@ import (
 
 // Bundle is what goes with a workload besides its tree and volumes.
 type Bundle struct {
-	Read    time.Time      `json:"read,omitzero"`
-	Unit    string         `json:"unit,omitempty"`
+	Read time.Time `json:"read,omitzero"`
+	Unit string    `json:"unit,omitempty"`
+	// HasUnit says that Files has the file that defines Unit.
+	HasUnit bool           `json:"has_unit,omitempty"`
 	Project string         `json:"project,omitempty"` // of compose; all its containers bring its files
 	Files   startfiles.Set `json:"files,omitzero"`
 	Jobs    []jobs.Job     `json:"jobs,omitempty"`

@@ -22,7 +22,7 @@ func startOf(pid int, started time.Time) time.Time {
 	return time.Now().Add(-max(running.Age(), time.Since(cmp.Or(started, time.Now()))))
 }
 
-// addData warns of the data in the directories of a workload's code, and of the other workloads that run from there.
+// addData reports the data in the directories of a workload's code, and of the other workloads that run from there.
 func (f *findings) addData(v survey, files startfiles.Set, data startfiles.Data, others []records.Record) {
 	for _, dir := range v.Applications {
 		paths, fix := data.Sample.Below(dir).Paths(), "if it writes them, "+v.spec.AgainWith([]string{dir})
@@ -32,7 +32,7 @@ func (f *findings) addData(v survey, files startfiles.Set, data startfiles.Data,
 		case files.Lists(dir):
 			f.add(filesCheck, fix, "%s moves as code, only up to 4 MiB and with a longer pause if it changes; it may hold data: %s", dir, some(paths))
 		default:
-			f.add(dataCheck, fix, "neither a move nor a restore point takes %s, which may hold data: %s", dir, some(paths))
+			f.undecided(dataCheck, "stays:"+dir, fix, "neither a move nor a restore point takes %s, which may hold data: %s", dir, some(paths))
 		}
 		for _, other := range runningFrom(dir, others) {
 			f.tie(v.Name, other.Spec.Name, dir, "")

@@ -25,7 +25,9 @@ type service struct {
 	spec     workload.Spec
 	program  startfiles.Program // zero if nothing restarts it from the host's files
 	triggers []string
-	project  string // its compose project, or ""
+	unitFile string   // that defines Unit
+	requires []string // the services without which Unit does not start
+	project  string   // its compose project, or ""
 }
 
 // describe finds out how r's workload is started, and by what its jobs can be recognised.
@@ -84,6 +86,8 @@ func (s *service) readProcesses(pids []int) {
 
 func (s *service) readUnit(d supervisor.Definition, main int) {
 	s.Unit, s.triggers, s.VariableFiles, s.Dirs = d.Name, d.TriggeredBy, d.VariableFiles, append(s.Dirs, d.Dirs...)
+	s.unitFile = d.File
+	s.requires = slices.DeleteFunc(slices.Clone(d.Requires), func(unit string) bool { return path.Ext(unit) != ".service" })
 	line, _ := proc.Head(main, "cmdline") // a unit may only run a starter, such as pg_ctlcluster
 	s.program = startfiles.Program{
 		Names: []string{d.Name}, Dir: d.Dir, Files: append(d.LocalPaths(), d.VariableFiles...),

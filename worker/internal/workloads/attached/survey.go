@@ -64,6 +64,8 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 		switch {
 		case j.Fit(leave) > j.Fit(attach), j.Idle && (known < 0 || !s.Jobs[known].Off):
 			continue
+		case found.owner == "" && !j.CanFollow() && slices.ContainsFunc(attach, j.IsNamed):
+			tie, found.why = jobs.Related, "it is attached"
 		case found.owner != "" || !j.CanFollow():
 			tie = min(tie, jobs.Related)
 		case slices.ContainsFunc(attach, j.IsNamed):
@@ -80,6 +82,8 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 			i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear })
 			if i >= 0 && tie == jobs.Clear {
 				tie, found.why = jobs.Related, why+", because it may belong to "+rivals[i].Name
+			} else if i >= 0 && rivals[i].wouldTake(j) { // it has not searched for its jobs since this one has come
+				found.owner = rivals[i].Name
 			} else if i >= 0 {
 				found.rival = rivals[i].Name
 			}
@@ -94,6 +98,12 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 		return slices.ContainsFunc(v.follow, func(j foundJob) bool { return j.IsNamed(name) })
 	})
 	return v, nil
+}
+
+// wouldTake reports whether a job that clearly belongs to the service follows it.
+func (s service) wouldTake(j jobs.Candidate) bool {
+	attach, leave := s.spec.JobNames()
+	return s.spec.FindVolumes && j.Fit(leave) <= j.Fit(attach)
 }
 
 // otherOwnerLocked returns the workload other than s's that a job follows or has followed away, or "".
@@ -158,5 +168,6 @@ func (c *Controller) bundle(s *state, v survey) Bundle {
 	// This host's version of what is not settled must not replace the right one elsewhere.
 	b.Files.Roots = slices.DeleteFunc(b.Files.Roots, func(root startfiles.Root) bool { return startfiles.Within(s.Differs.Paths(), root.Path) })
 	b.Files.Roots = append(b.Files.Roots, s.unsettled(v.spec)...)
+	b.HasUnit = b.Files.Lists(v.unitFile)
 	return b
 }

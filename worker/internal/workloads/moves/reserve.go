@@ -106,7 +106,7 @@ func (mv *Mover) reserve(
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: mv.Registry.Boot,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
-		Began: inv.Started,
+		Began: inv.Started, Packages: inv.Packages,
 	}
 	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles, c)
 	d := drivers.For(r.Spec)

@@ -137,7 +137,7 @@ func halfStopped(r records.Record) string {
 }
 
 func programsOf(r records.Record, pids []int) programs.Tree {
-	return programs.Tree{Spec: r.Place.Rooted(r.Spec), Pid: r.Pid, Pids: pids}
+	return programs.Tree{Spec: r.Place.Rooted(r.Spec), Pid: r.Pid, Pids: pids, Began: r.Began}
 }
 
 // Stale returns, for each workload, the programs and libraries that it still runs although they were replaced on disk.
