@@ -44,6 +44,7 @@ type Controller struct {
 	outage   outage
 	wake     chan struct{} // makes the next steps begin at once
 	outdated atomic.Bool   // the manifest is of an older release
+	copying  sync.Mutex    // is held while a pod has pods.CopiedLabel
 
 	mu   sync.Mutex
 	busy map[types.UID]bool   // hops with a step under way

@@ -49,9 +49,12 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 		return h.act(ctx, decide.Refused(h.View, pods.ByDrover, why))
 	}
 	next := pods.Replacement(h.Old, m, nodes)
-	if err = h.createClaims(ctx, next); err == nil {
-		err = h.Kube.Create(ctx, kapi.In(h.Old.Namespace, "pods"), next)
-	}
+	err = h.whileCopied(ctx, func() error {
+		if err := h.createClaims(ctx, next); err != nil {
+			return err
+		}
+		return h.Kube.Create(ctx, kapi.In(h.Old.Namespace, "pods"), next)
+	})
 	if err != nil {
 		return h.notCreated(ctx, m, err)
 	}

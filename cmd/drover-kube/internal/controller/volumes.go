@@ -171,7 +171,8 @@ func (h hop) copies(ctx context.Context) (all []workload.PodCopy, _ error) {
 		return nil, err
 	}
 	if !slices.EqualFunc(old, fresh, func(from, to claims.Mounted) bool {
-		return from.Name == to.Name && from.Volume != nil && to.Volume != nil && h.isNew(to.Claim) && to.Claim.DeletionTimestamp == nil
+		return from.Name == to.Name && from.Volume != nil && to.Volume != nil && h.isNew(to.Claim) &&
+			from.Claim.DeletionTimestamp == nil && to.Claim.DeletionTimestamp == nil
 	}) {
 		return nil, errs.New(errs.Refused, "one of its claims, or of its replacement's, has been deleted or has lost its volume")
 	}

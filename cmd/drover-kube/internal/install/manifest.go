@@ -37,7 +37,7 @@ func (o Options) values() dict {
 }
 
 // templates lists the chart's templates in the order in which kubectl is to apply them. The first is never removed.
-var templates = []string{"runtimeclass.yaml", "namespace.yaml", "webhook.yaml", "policies.yaml", "rbac.yaml", "controller.yaml"}
+var templates = []string{"runtimeclass.yaml", "namespace.yaml", "webhook.yaml", "policies.yaml", "limits.yaml", "rbac.yaml", "controller.yaml"}
 
 // helmFuncs are the functions of Helm that the chart may use.
 var helmFuncs = template.FuncMap{

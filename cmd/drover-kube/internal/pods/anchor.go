@@ -24,7 +24,10 @@ func Key(p *core.Pod) string {
 // NewAnchor returns a pod that stays on p's node while p's stopover may have to return there. A drainer that lists the
 // node's pods would switch it off otherwise. The anchor has only a placeholder process, and starts no program.
 func NewAnchor(p *core.Pod) *core.Pod {
-	c := p.Spec.Containers[0]
+	c := p.Spec.Containers[0].DeepCopy()
+	if sc := c.SecurityContext; sc != nil && sc.Capabilities != nil { // the policy drover-limits allows it none
+		sc.Capabilities.Add = nil
+	}
 	return &core.Pod{
 		TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: meta.ObjectMeta{

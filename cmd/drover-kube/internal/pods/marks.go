@@ -51,6 +51,9 @@ func BadLabel(p *core.Pod, ns *core.Namespace) string {
 // RoleLabel has the Role of a pod that drover-kube has to look at.
 const RoleLabel = "drover.dev/role"
 
+// CopiedLabel is on a pod for the moment in which its replacement is created.
+const CopiedLabel = "drover.dev/copied"
+
 // Role is a pod's part in a move. The guard policy keeps one that is Leaving or Arriving from being deleted.
 type Role string
 
@@ -201,7 +204,7 @@ func Marks(role Role, notes map[string]any) map[string]any {
 	if role != "" {
 		labels[RoleLabel] = role
 	} else {
-		labels[LeavesLabel], texts[ReservesNote], texts[JoinsNote] = nil, nil, nil
+		labels[LeavesLabel], labels[CopiedLabel], texts[ReservesNote], texts[JoinsNote] = nil, nil, nil, nil
 	}
 	for name, v := range notes {
 		if texts[name] = nil; v != nil {

@@ -27,6 +27,7 @@ func Replacement(p *core.Pod, m Move, nodes Nodes) *core.Pod {
 	r.Namespace, r.GenerateName, r.Labels, r.Annotations = p.Namespace, p.GenerateName, maps.Collect(maps.All(p.Labels)), maps.Collect(maps.All(p.Annotations))
 	maps.DeleteFunc(r.Annotations, func(name, _ string) bool { return isAboutOnePod(name) })
 	delete(r.Labels, LeavesLabel)
+	delete(r.Labels, CopiedLabel)
 	for name := range m.ownersLabels() {
 		delete(r.Labels, name)
 	}

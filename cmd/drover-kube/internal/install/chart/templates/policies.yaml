@@ -160,3 +160,29 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata: {name: drover-data}
 spec: {policyName: drover-data, validationActions: [Deny]}
+---
+# A claim is created anew at the end of a move, which would undo its deletion.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: drover-originals}
+spec:
+  paramKind: {apiVersion: v1, kind: PersistentVolumeClaim}
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [persistentvolumeclaims]}]
+    objectSelector: {matchExpressions: [{key: drover.dev/data, operator: DoesNotExist}]}
+  matchConditions:
+    - {name: by-others, expression: "request.userInfo.username != 'system:serviceaccount:drover-system:drover-kube'"}
+  validations:
+    - expression: >-
+        has(oldObject.metadata.deletionTimestamp) || has(params.metadata.deletionTimestamp) ||
+        oldObject.metadata.name != params.metadata.?annotations['drover.dev/reserves'].orValue('/')
+      message: drover is moving this claim's data; delete it when the move is over
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: drover-originals}
+spec:
+  policyName: drover-originals
+  validationActions: [Deny]
+  paramRef: {parameterNotFoundAction: Allow, selector: {matchExpressions: [{key: drover.dev/data, operator: In, values: [filling, current]}]}}

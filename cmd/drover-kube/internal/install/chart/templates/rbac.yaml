@@ -30,7 +30,7 @@ kind: Role
 metadata: {name: drover-kube, namespace: drover-system}
 rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [drover-kube], verbs: [get, patch]}
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [drover-kube-2], verbs: [get, patch]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [drover-kube-3], verbs: [get, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -40,7 +40,7 @@ subjects: [{kind: ServiceAccount, name: drover-kube, namespace: drover-system}]
 ---
 apiVersion: coordination.k8s.io/v1
 kind: Lease
-metadata: {name: drover-kube-2, namespace: drover-system}
+metadata: {name: drover-kube-3, namespace: drover-system}
 ---
 apiVersion: coordination.k8s.io/v1
 kind: Lease # only older releases lead by it; the plugin takes it as the sign of an installation
