@@ -66,7 +66,7 @@ func SameContents(ctx context.Context, inv workerapi.Inventory) (found container
 			fix = "for that one to come along, move this one away and run `systemctl daemon-reload`"
 		}
 		if c.Contents[path] == "" {
-			found.Undecided("differs:"+path, fix,
+			found.Undecided("uncompared:"+path, fix,
 				"the container would get this host's %s, and that of %s has too many files to compare, or cannot be read", path, inv.Host)
 		} else if has, _ := sumFiles(ctx, path); has != c.Contents[path] {
 			found.Undecided("differs:"+path, "make it equal on both hosts; or, "+fix,
