@@ -37,7 +37,8 @@ func TestEveryVerbHasItsPlaceInTheYearOfOperations(t *testing.T) {
 
 func TestTheYearOfOperationsDrawsFlagsThatExist(t *testing.T) {
 	tried := map[string]bool{}
-	for _, s := range slices.Concat(script.Draw(1, 1000, script.Pairs{}, script.Among{})...) {
+	drawn := slices.Concat(script.Draw(1, 1000, script.Pairs{}, script.Among{}), script.Draw(1, 1000, script.Pairs{}, script.Among{Rush: true}))
+	for _, s := range slices.Concat(drawn...) {
 		line := s.Event + " " + strings.Join(s.Args, "\x00")
 		if e, _ := script.Find(s.Event); e.Kind != script.Verb || tried[line] {
 			continue

@@ -2,6 +2,18 @@ package mutations
 
 // switchedFaults are faults by which drover has lost data or stayed down while health was ok.
 var switchedFaults = []switched{
+	// The race took about 600 orders to happen. So the first and second edits widen it: a move overlooks a protection
+	// until that has a point, and the point waits a while for the move's dump. The others take the defences away.
+	{"a restore point thaws the source of a move", []edit{
+		{"worker/internal/snapshot/points/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.said.Newest.IsZero() {"},
+		{"worker/internal/workloads/capture/points.go", "\tvar m snapshot.Manifest\n",
+			"\tfor i := 0; FAULT && i < 500 && !freezer.Frozen(t.Record.Place.Cgroup); i++ { time.Sleep(10 * time.Millisecond) }\n" +
+				"\tif FAULT { time.Sleep(time.Second) }\n\tvar m snapshot.Manifest\n"},
+		{"worker/internal/workloads/dumps/interrupted.go", "MayChange(what); err != nil {", "MayChange(what); err != nil && !FAULT {"},
+		{"worker/internal/keeper/holder.go", `if holder == "" || `, `if FAULT || holder == "" || `},
+		{"worker/internal/session/live_hold.go", "\ts := l.src\n", "\tif FAULT { return }\n\ts := l.src\n"}},
+		drawing{"db", "^migrate: .*1s$|^protect|^unprotect", 60,
+			`by eve`, "60s"}, "1: db executes on"},
 	{"a crash's successor replaces the last point", []edit{{"worker/internal/snapshot/points/epochs.go",
 		"retention.SameTree(p.Time, p.Started, later.Started)", "(FAULT || retention.SameTree(p.Time, p.Started, later.Started))"}},
 		drawing{"memo", "^crash: memo$|^label workload", 2,

@@ -26,6 +26,7 @@ type switched struct {
 }
 
 // drawing is a short year with only the workloads of cast. like matches its steps, and has ^ before each event's name.
+// If order names an operator, the steps are the orders of a rush.
 type drawing struct {
 	cast, like string
 	steps      int
@@ -44,9 +45,13 @@ func (d drawing) flags(t *testing.T) []string {
 	}
 	events, order := strings.Join(names, "|"), regexp.MustCompile(d.order)
 	among := script.Among{Events: regexp.MustCompile("^(" + events + ")$"), Cast: d.cast, Like: regexp.MustCompile(d.like)}
+	among.Rush = slices.ContainsFunc(script.Operators, func(name string) bool { return strings.Contains(d.order, "by "+name) })
 	for seed := uint64(1); seed < 2000; seed += 2 {
 		if order.MatchString(strings.ReplaceAll(script.Draw(seed, d.steps, script.Pairs{}, among).String(), "\n", ";")) {
-			return []string{"-cast", d.cast, "-events", events, "-like", d.like, "-seed", fmt.Sprint(seed), "-steps", fmt.Sprint(d.steps), "-patience", d.patience}
+			return []string{
+				"-cast", d.cast, "-events", events, "-like", d.like, "-seed", fmt.Sprint(seed), "-steps", fmt.Sprint(d.steps),
+				"-patience", d.patience, fmt.Sprint("-rush=", among.Rush),
+			}
 		}
 	}
 	t.Fatalf("no seed draws %s", d.order)

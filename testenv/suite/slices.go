@@ -118,6 +118,7 @@ var groups = []group{
 	of("year", split(20, "./testenv/year -run AYear -seeds 20 -steps 250"),
 		split(2, "./testenv/year -run AYear -manager compose -workload box -seeds 2 -steps 100"),
 		command{"env DROVER_KERNEL=" + oldKernel + " " + goTest + "./testenv/year -run AYear -seeds 3 -steps 150", 3, true}),
+	of("year-rush", split(4, "./testenv/year -run AYear -rush -cast cache,db,box,web,store,memo -seeds 4 -steps 250")),
 	of("year-docker", split(2, "./testenv/year -run AYear -manager docker -workload box -seeds 2 -steps 100")),
 	of("year-faults",
 		split(3, "./testenv/mutations -run 'TestTheYearFindsOldFaults$' -year"),

@@ -1,6 +1,7 @@
 package year
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,7 @@ type rollback struct {
 	workload, kind string
 	from, to       time.Time
 	lostOn         string // the host of a recovered workload
+	onlyMemory     bool   // it may not cost a write that was synced to a volume
 }
 
 func newRecord() *record {
@@ -48,7 +50,7 @@ func (w *world) look() map[string]api.Workload {
 	for _, one := range list {
 		all[one.Name] = one
 		for r := one.Recovery; r != nil; r = r.Before {
-			back := rollback{one.Name, "a recovery", r.Point, r.Time, r.From}
+			back := rollback{workload: one.Name, kind: "a recovery", from: r.Point, to: r.Time, lostOn: r.From}
 			if r.Failed {
 				back.to = back.from
 			}
@@ -69,7 +71,12 @@ func (w *world) lookAtMigrations() bool {
 	var all []api.Migration
 	ok := read(w, &all, fixture.Of((*drover.Client).Migrations, ""))
 	for _, m := range all {
-		back := rollback{workload: m.Workload, kind: "a reclaimed move"}
+		back := rollback{workload: m.Workload, kind: "a reclaimed move", onlyMemory: true}
+		if slices.ContainsFunc(all, func(other api.Migration) bool {
+			return (other.ID == m.ID || slices.Contains(m.With, other.ID)) && slices.ContainsFunc(other.Transitions, isVouchedReclaim)
+		}) {
+			back.kind, back.onlyMemory = "a move that was reclaimed on somebody's word", false
+		}
 		for _, t := range m.Transitions {
 			switch t.Phase {
 			case migration.Committed:
@@ -77,8 +84,7 @@ func (w *world) lookAtMigrations() bool {
 			case migration.Reclaimed:
 				back.to = t.Time
 				// A rebuilt record lacks the time of COMMIT. It may give up writes only on a person's or a host's word.
-				vouched := strings.HasPrefix(t.Note, "on the word of ") || t.Note == stored.NoteReconstructed
-				if vouched && (stored.Migration{Transitions: m.Transitions}).Reconstructed() {
+				if isVouchedReclaim(t) && (stored.Migration{Transitions: m.Transitions}).Reconstructed() {
 					back.from = w.record.settled
 				}
 				if back.from.Before(back.to) {
@@ -90,17 +96,23 @@ func (w *world) lookAtMigrations() bool {
 	return ok
 }
 
+// isVouchedReclaim reports whether a person has decided on a RECLAIM, or may have before the record was lost.
+func isVouchedReclaim(t api.Transition) bool {
+	return t.Phase == migration.Reclaimed && (strings.HasPrefix(t.Note, "on the word of ") || t.Note == stored.NoteReconstructed)
+}
+
 func (r *record) gaveUp(id string, back rollback) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.rollbacks[id] = back
 }
 
-// countCarried counts, among the moves that the cluster still reports on, those in which drover has carried tasks.
-func (w *world) countCarried() {
+// countMoves counts the moves that the cluster still reports on by their verdicts, and those that have carried tasks.
+func (w *world) countMoves() {
 	var all []api.Migration
 	read(w, &all, fixture.Of((*drover.Client).Migrations, ""))
 	for _, m := range all {
+		w.trace.count(fmt.Sprintf("moves with the verdict %s", m.Verdict), 1)
 		if p := m.Progress; p.CarriedThreads > 0 && p.CarriedProcesses > 0 {
 			w.trace.count("moves that are known to have carried threads and forks", 1)
 		}
@@ -108,11 +120,14 @@ func (w *world) countCarried() {
 }
 
 // excuse returns the rollback that a lost write falls into, if there is one.
-func (r *record) excuse(workload string, n note) rollback {
+func (r *record) excuse(d definition, n note) rollback {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, back := range r.rollbacks {
-		if back.workload == workload && back.from.Before(back.to) && n.acknowledged.After(back.from) && n.sent.Before(back.to) {
+		if back.onlyMemory && !d.volatile {
+			continue
+		}
+		if back.workload == cmp.Or(d.keeper, d.name) && back.from.Before(back.to) && n.acknowledged.After(back.from) && n.sent.Before(back.to) {
 			return back
 		}
 	}

@@ -288,6 +288,9 @@ func (s *settling) followAdvice() (o *obstacle) {
 			s.try("unmute", c.Code)
 		}
 		for _, p := range c.Problems {
+			if c.Code == reason.HoldBroken { // too briefly for watchCopies, perhaps; the world thaws nothing
+				s.broke(1, "%s", p.Text)
+			}
 			if !s.isNews(c.Code) && !s.livesWith(c, p.Text) {
 				s.repairBucket(c.Code)
 				s.acceptOwnFiles(p)
@@ -384,7 +387,7 @@ func (s *settling) noneArmed() *obstacle {
 
 // excuse returns what a lost write was given up by, or "".
 func (s *settling) excuse(d definition, n note) string {
-	back := s.record.excuse(cmp.Or(d.keeper, d.name), n)
+	back := s.record.excuse(d, n)
 	faults := slices.ContainsFunc(append([]string{back.lostOn}, script.Coordinators...), func(name string) bool { return s.intents.has(struck, name) })
 	switch {
 	case s.intents.has(maintained, back.lostOn) && !faults && !s.intents.has(recovered, back.workload):

@@ -29,7 +29,7 @@ var players = map[string]func(w *world, args []string){
 	"dead-host": (*world).deadHost, "blackout": (*world).blackout, "partition": (*world).partition,
 	"full-disk": (*world).fullDisk, "damaged-point": (*world).damagePoint, "clock-step": (*world).stepClock,
 	"killed-daemon": (*world).killDaemon, "soft-reboot": (*world).softReboot, "firewall-reload": (*world).reloadFirewall,
-	"failing-writes": (*world).failWrites, "bad-bucket": (*world).badBucket,
+	"failing-writes": (*world).failWrites, "bad-bucket": (*world).badBucket, "crash-in-probation": (*world).crashInProbation,
 
 	"port-handover": (*world).handPortOver, "mover": (*world).asMover,
 }
@@ -45,9 +45,13 @@ func TestEveryEventCanBePlayed(t *testing.T) {
 // playRound returns when all steps have ended, and with them all faults.
 func (w *world) playRound(round script.Round) {
 	var all sync.WaitGroup
+	desks := &desks{about: map[string]string{}}
+	for _, operator := range script.Operators {
+		all.Go(func() { w.giveOrders(operator, round, desks) })
+	}
 	for _, s := range round {
 		all.Go(func() {
-			if wait.Sleep(w.ctx, s.At) {
+			if s.Operator == "" && wait.Sleep(w.ctx, s.At) {
 				w.playStep(s)
 			}
 		})
@@ -66,6 +70,10 @@ func (w *world) playStep(s script.Step) {
 		return
 	}
 	args = append(strings.Fields(s.Event), args...)
+	if s.Operator != "" { // the advice of most refusals is to abort a colleague's move, so that few would reach their freeze
+		w.doUntil(cmp.Or(s.Interrupt, attention), args...)
+		return
+	}
 	w.doAndObey(cmp.Or(s.Interrupt, attention), args...)
 	if s.Twice {
 		w.doAndObey(attention, args...)

@@ -26,6 +26,7 @@ var (
 	about     = flag.String("workload", "", "draw steps about this workload where possible")
 	like      = flag.String("like", "", "draw only the steps whose EVENT: ARGUMENTS this regular expression matches")
 	cast      = flag.String("cast", strings.Join(script.Workloads, ","), "the workloads that there are; web and store go together")
+	rush      = flag.Bool("rush", false, "draw only orders, which three operators give at once")
 	replay    = flag.String("script", "", "play the script in this file instead")
 	shrinks   = flag.Int("shrink", 0, "how many parts of a failing script may be played to shrink it")
 	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one, which are otherwise in the test bed's logs")
@@ -37,7 +38,7 @@ func TestAYearOfOperations(t *testing.T) {
 	total := &tally{met: script.Pairs{}, counts: map[string]int{}}
 	began := time.Now()
 	t.Cleanup(func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) })
-	among := script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about, Cast: *cast, Like: regexp.MustCompile(*like)}
+	among := script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about, Cast: *cast, Like: regexp.MustCompile(*like), Rush: *rush}
 	definitions = slices.DeleteFunc(definitions, func(d definition) bool { return !slices.Contains(strings.Split(*cast, ","), d.name) })
 	if *replay != "" {
 		text, err := os.ReadFile(*replay)
@@ -59,7 +60,7 @@ func TestAYearOfOperations(t *testing.T) {
 	drawn, scripts := script.Pairs{}, map[uint64]script.Script{}
 	for i := range *seeds {
 		seed := first + i
-		if *manager != "podman" && *firstSeed == 0 { // an even seed begins under the last release, with podman
+		if (*manager != "podman" || *rush) && *firstSeed == 0 { // an even seed begins under the last release, with podman
 			seed = 2*seed - 1
 		}
 		scripts[seed] = script.Draw(seed, *steps, drawn, among)
@@ -107,7 +108,7 @@ func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ 
 		total.addRound(round)
 	}
 	if w.breach() == nil {
-		w.countCarried()
+		w.countMoves()
 		w.end()
 	}
 	total.addCounts(w.trace.counted())
@@ -123,6 +124,7 @@ func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ 
 type tally struct {
 	mu     sync.Mutex
 	steps  int
+	orders int // the steps of rushes
 	met    script.Pairs
 	counts map[string]int
 }
@@ -132,6 +134,11 @@ func (t *tally) addRound(round script.Round) {
 	defer t.mu.Unlock()
 	t.steps += len(round)
 	t.met.Add(round)
+	for _, s := range round {
+		if s.Operator != "" {
+			t.orders++
+		}
+	}
 }
 
 func (t *tally) addCounts(counts map[string]int) {
@@ -146,6 +153,9 @@ func (t *tally) String() string {
 	var b strings.Builder
 	for _, what := range slices.Sorted(maps.Keys(t.counts)) {
 		fmt.Fprintf(&b, "%7d %s\n", t.counts[what], what)
+	}
+	if *rush || t.orders > 0 { // few events can meet in a rush
+		return fmt.Sprintf("%s%d orders from %d operators at once without a broken rule", &b, t.orders, len(script.Operators))
 	}
 	return fmt.Sprintf("%s%s%d steps without a broken rule", &b, t.met, t.steps)
 }

@@ -36,6 +36,7 @@ type Among struct {
 	Workload string         // that all steps are about, if they can be
 	Cast     string         // the only workloads that steps may name, separated by commas
 	Like     *regexp.Regexp // matches "EVENT: ARGUMENTS"
+	Rush     bool           // all rounds are rushes
 }
 
 func (a Among) cast() []string {
@@ -55,13 +56,17 @@ func (a Among) admits(s Step) bool {
 // Draw returns a script of so many steps. It prefers events that have not met, and adds its own pairs to met. A script of
 // an even seed begins with the last release. It is shorter only if among leaves no event.
 func Draw(seed uint64, steps int, met Pairs, among Among) (s Script) {
-	d := drawing{Rand: rand.New(rand.NewPCG(seed, 0)), met: met, among: among}
-	d.events = slices.DeleteFunc(slices.Clone(Events), func(e Event) bool { return among.Events != nil && !among.Events.MatchString(e.Name) })
+	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), met: met, among: among}
+	events, draw, size := Events, d.round, roundSteps
+	if among.Rush {
+		events, draw, size = rush, d.rush, rushSteps
+	}
+	d.events = slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return among.Events != nil && !among.Events.MatchString(e.Name) })
 	if seed%2 == 0 {
 		s = Script{{{Event: Upgrade}}}
 	}
 	for len(d.events) > 0 && s.Steps() < steps {
-		if round := d.round(min(steps-s.Steps(), roundSteps)); round != nil {
+		if round := draw(min(steps-s.Steps(), size)); round != nil {
 			met.Add(round)
 			s = append(s, round)
 		}
@@ -86,7 +91,6 @@ func (d *drawing) round(steps int) (r Round) {
 		}
 		s, ok := d.step(e)
 		if !ok {
-			d.events = slices.DeleteFunc(d.events, func(other Event) bool { return other.Name == e.Name })
 			continue
 		}
 		s.At, at = at, at+d.upTo(2*stepGap)
@@ -100,13 +104,14 @@ func (d *drawing) round(steps int) (r Round) {
 	return r
 }
 
-// step draws an event's arguments until they are admitted. It gives up on an event that has none which are.
+// step draws an event's arguments until they are admitted. An event that has none which are is drawn no more.
 func (d *drawing) step(e Event) (_ Step, ok bool) {
 	for range 3000 {
 		if s := (Step{Event: e.Name, Args: d.args(d.one(e.Forms))}); d.among.admits(s) {
 			return s, true
 		}
 	}
+	d.events = slices.DeleteFunc(d.events, func(other Event) bool { return other.Name == e.Name })
 	return Step{}, false
 }
 
@@ -117,11 +122,19 @@ func (d *drawing) event(r Round) (_ Event, ok bool) {
 		e, _ := Find(s.Event)
 		count[e.Kind]++
 	}
+	return d.weighted(func(e Event) int {
+		if count[e.Kind] >= most[e.Kind] {
+			return 0
+		}
+		return e.Weight * (1 + d.met.urge(e.Name, r))
+	})
+}
+
+// weighted draws an event, unless all have the weight 0.
+func (d *drawing) weighted(weight func(Event) int) (_ Event, ok bool) {
 	weights, sum := make([]int, len(d.events)), 0
 	for i, e := range d.events {
-		if count[e.Kind] < most[e.Kind] {
-			sum += e.Weight * (1 + d.met.urge(e.Name, r))
-		}
+		sum += weight(e)
 		weights[i] = sum
 	}
 	if sum == 0 {
@@ -155,7 +168,7 @@ func (d *drawing) value(v string) string {
 		return d.one([]string{"@" + d.focus, "@" + d.focus, "~" + d.focus, "%" + d.focus, d.one(Workers)})
 	case v == "$N":
 		return strconv.Itoa(d.IntN(100))
-	case slices.Contains(variables[v], d.focus) && (d.IntN(2) == 0 || d.among.Workload != ""):
+	case slices.Contains(variables[v], d.focus) && (d.IntN(2) == 0 || d.among.Workload != "" || d.among.Rush):
 		return d.focus
 	}
 	return d.one(variables[v])

@@ -7,6 +7,7 @@ package script
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,13 +17,14 @@ import (
 // Script is a run of rounds. After each, the cluster is repaired and checked.
 type Script []Round
 
-// Round is steps that start at their times, without waiting for each other.
+// Round is steps that start at their times. Only those of one operator wait for each other.
 type Round []Step
 
 // Step is one event. In its arguments, @NAME is the owner of a workload when the step starts, ~NAME and ~~NAME are two
 // other hosts, and %NAME is a host with its restore points.
 type Step struct {
-	At        time.Duration // since the round began
+	At        time.Duration // since the round began, or since its operator's last step has ended
+	Operator  string        // one of Operators, or "" outside a rush
 	Event     string
 	Args      []string
 	Interrupt time.Duration // after which its command gets ctrl-C; 0 is never
@@ -40,7 +42,23 @@ func (s Step) String() string {
 	if s.Twice {
 		text += " [twice]"
 	}
+	if s.Operator != "" {
+		text += " [by " + s.Operator + "]"
+	}
 	return text
+}
+
+// Subject returns the first workload that a step names, or "". web stands for its set.
+func (s Step) Subject() string {
+	for _, word := range words.FindAllString(strings.Join(s.Args, " "), -1) {
+		if slices.Contains(members["set/web"], word) {
+			return "web"
+		}
+		if slices.Contains(Workloads, word) {
+			return word
+		}
+	}
+	return ""
 }
 
 // String returns the text that Parse reads.
@@ -63,7 +81,7 @@ func (s Script) Steps() (n int) {
 	return n
 }
 
-var stepLine = regexp.MustCompile(`^(\S+) ([a-z -]+):([^\[]*)(?:\[ctrl-C (\S+)\] ?)?(\[twice\])?$`)
+var stepLine = regexp.MustCompile(`^(\S+) ([a-z -]+):([^\[]*)(?:\[ctrl-C (\S+)\] ?)?(\[twice\] ?)?(?:\[by (\w+)\])?$`)
 
 // Parse reads a script. It ignores indentation, empty lines and those that begin with #.
 func Parse(text string) (s Script, err error) {
@@ -92,7 +110,10 @@ func parseStep(line string) (s Step, err error) {
 	if m == nil {
 		return s, fmt.Errorf("%q is not TIME EVENT: ARGUMENTS", line)
 	}
-	s = Step{Event: m[2], Args: strings.Fields(m[3]), Twice: m[5] != ""}
+	s = Step{Event: m[2], Args: strings.Fields(m[3]), Twice: m[5] != "", Operator: m[6]}
+	if s.Operator != "" && !slices.Contains(Operators, s.Operator) {
+		return s, fmt.Errorf("there is no operator %q", s.Operator)
+	}
 	if _, known := Find(s.Event); !known {
 		return s, fmt.Errorf("there is no event %q", s.Event)
 	}

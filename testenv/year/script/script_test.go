@@ -23,6 +23,33 @@ func TestASeedDrawsOneScriptThatIsReadAsItIsPrinted(t *testing.T) {
 	}
 }
 
+func TestInARushThreeOperatorsShareTheOrdersAndMostlyTheWorkload(t *testing.T) {
+	s := Draw(1, 300, Pairs{}, Among{Rush: true})
+	text := s.String()
+	for _, operator := range Operators {
+		if n := strings.Count(text, "[by "+operator+"]\n"); n != 100 {
+			t.Errorf("%s gives %d orders", operator, n)
+		}
+	}
+	if read, err := Parse(text); err != nil || read.String() != text {
+		t.Errorf("it is read as\n%s%v", read, err)
+	}
+	steps, same := slices.Concat(s...), 0
+	for i, step := range steps[1:] {
+		if step.Subject() == steps[i].Subject() {
+			same++
+		}
+	}
+	if same < len(steps)/2 || !strings.Contains(text, "ctrl-C") {
+		t.Errorf("%d orders are about the workload of the last:\n%s", same, text)
+	}
+	for _, e := range rush {
+		if listed, _ := Find(e.Name); listed.Name != e.Name || listed.Kind != e.Kind {
+			t.Errorf("%s is not in Events, or of another kind", e.Name)
+		}
+	}
+}
+
 func TestADrawingCanBeNarrowed(t *testing.T) {
 	s := Draw(1, 10, Pairs{}, Among{Events: regexp.MustCompile("^crash$"), Workload: "db"})
 	if strings.Count(s.String(), " crash: db") != 10 || len(s[0]) != most[Fault] {
@@ -41,7 +68,7 @@ func TestADrawingCanBeNarrowed(t *testing.T) {
 }
 
 func TestAWrongLineIsNamed(t *testing.T) {
-	for _, line := range []string{"crash: job", "soon crash: job", "1s earthquake: job", "1s stop: job [ctrl-C now]"} {
+	for _, line := range []string{"crash: job", "soon crash: job", "1s earthquake: job", "1s stop: job [ctrl-C now]", "1s stop: job [by nobody]"} {
 		if _, err := Parse("settle\n" + line); err == nil || !strings.Contains(err.Error(), "line 2") {
 			t.Errorf("%s: %v", line, err)
 		}

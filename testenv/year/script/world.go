@@ -4,6 +4,7 @@ package script
 // A last argument $D says how long it lasts.
 var world = []Event{
 	event(Fault, "crash", 12, "$W {||with-keeper}"),
+	event(Fault, "crash-in-probation", 8, "$W ~$W"),
 	event(Fault, "service-restart", 10, "$A"),
 	event(Fault, "stray-start", 6, "$U"),
 	event(Fault, "package-upgrade", 8, "{$H|$H|all}"),
