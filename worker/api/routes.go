@@ -112,6 +112,7 @@ type Calls interface {
 	// ReceiveNeeded takes a piece of such a stream. When the last one returns, the files that the host lacked are in place.
 	ReceiveNeeded(ctx context.Context, piece NeededPiece) error
 	// OwnCopies returns those of the units that the host would start at boot, apart from those of its workloads.
+	// From format 10 on, units may have the names of jobs, which are returned if the host runs such a job of its own.
 	OwnCopies(ctx context.Context, units []string) ([]OwnCopy, error)
 
 	// Calls for transit traffic in cluster networks.

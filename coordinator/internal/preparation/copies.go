@@ -3,6 +3,7 @@ package preparation
 import (
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,8 @@ const (
 	longestRest = 5 * time.Minute
 	askWithin   = 10 * time.Second
 	hostsAtOnce = 16
+	// jobsFormat is the first format whose hosts can be asked for their own jobs.
+	jobsFormat = 10
 )
 
 // hostCopies is what a host would start at boot, as it was when it was asked.
@@ -47,6 +50,11 @@ func unitOf(w record.Workload) string {
 	return unit
 }
 
+// isJob tells the name of a job from that of a service. The unit that starts a compose project is left out.
+func isJob(name string) bool {
+	return path.IsAbs(name) || slices.Contains([]string{".timer", ".socket", ".path"}, path.Ext(name))
+}
+
 // isHostsOwn reports whether a host is meant to run a unit for itself. To keep '*' says that of no unit in particular.
 func isHostsOwn(rules api.UnmanagedRules, host, unit string) bool {
 	s := workerapi.Service{Name: unit}
@@ -67,19 +75,34 @@ func (p *Preparer) Run(ctx context.Context) {
 // answers have taken, divided among those that are asked at once.
 func (p *Preparer) refresh(ctx context.Context, hosts []string) (cost time.Duration) {
 	workloads, rules := map[string]string{}, p.rules() // by their units
+	owners := map[string]string{}
 	p.node.Read(func(s *record.State) {
 		for name, w := range s.Workloads {
+			owners[name] = w.Owner
 			if unit := unitOf(w); unit != "" && name > workloads[unit] {
 				workloads[unit] = name
 			}
 		}
 	})
 	units := slices.Sorted(maps.Keys(workloads))
+	for _, name := range slices.Sorted(maps.Keys(owners)) {
+		status, _ := p.fleet.Status(owners[name], name) // one that is not reported has no known jobs
+		for _, job := range status.Jobs {
+			if isJob(job) {
+				workloads[job] = name
+			}
+		}
+	}
+	withJobs := slices.Sorted(maps.Keys(workloads))
 	var asking errgroup.Group
 	asking.SetLimit(hostsAtOnce)
 	for _, host := range hosts {
 		asking.Go(func() error {
 			now := hostCopies{asked: time.Now()}
+			units := units
+			if p.fleet.Report(host).Facts.Format >= jobsFormat {
+				units = withJobs
+			}
 			found, err := p.ask(ctx, host, units)
 			if err != nil {
 				return err
@@ -147,7 +170,10 @@ func (c ownCopy) describe(host string, w record.Workload) reason.Reason {
 	unit := workload.ShellWord(c.Unit)
 	why := reason.New(reason.OwnCopy, "host %s would start its own %s at boot, beside service %s on %s", host, c.Unit, w.Name, w.Owner).
 		WithCommand("drover prepare %s %s; if that copy is wanted: drover host keep %s %s", host, w.Name, host, unit)
-	if c.Runs {
+	if isJob(c.Unit) {
+		why = reason.New(reason.OwnCopy, "host %s runs its own job %s, so that it runs twice: service %s has it on %s", host, c.Unit, w.Name, w.Owner).
+			WithCommand("disable it on %s, or make it a comment; if it is another job or wanted there: drover host keep %s %s", host, host, unit)
+	} else if c.Runs {
 		why = reason.New(reason.OwnCopy, "host %s runs its own %s, also after a boot, beside service %s on %s", host, c.Unit, w.Name, w.Owner).
 			WithCommand("run `systemctl stop %s` there, then: %s", unit, why.Command)
 	}

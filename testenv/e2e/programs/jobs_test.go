@@ -65,7 +65,11 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	s.Do(t, "update", "till", "--job", "/var/spool/cron/crontabs/root#tar", "--job", "/etc/cron.monthly/till")
 	on(t, s.Beta, "install /usr/bin/zcat /etc/cron.monthly/till")
 	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO jobs beta", "another job /etc/cron.monthly/till")
-	on(t, s.Beta, "rm /etc/cron.monthly/till")
+	on(t, s.Beta, "rm /etc/cron.monthly/till; echo '0 0 31 2 * root note' >/etc/cron.d/till")
+	hosttest.Eventually(t, "health says that a job runs twice", func() bool {
+		return slices.ContainsFunc(fixture.Problems(s.Health(t), reason.OwnCopy, "beta"), func(p api.Problem) bool { return strings.Contains(p.Text, "till#note") })
+	})
+	on(t, s.Beta, "rm /etc/cron.d/till")
 	on(t, s.Alpha, "echo V=2 >/etc/default/till; echo '# 2' >>/opt/till/app.py")
 
 	t.Log("a rollback leaves both hosts as they were")

@@ -33,6 +33,7 @@ import (
 	"drover/worker/internal/session/hostmem"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/attached"
 	"drover/worker/journal"
 	"drover/worker/uplink"
 )
@@ -46,7 +47,8 @@ type Agent struct {
 	log          *slog.Logger
 	workloads    Workloads
 	doctor       Doctor
-	attached     session.Attached // nil if Config.Parts has the workloads
+	attached     session.Attached     // nil if Config.Parts has the workloads
+	jobs         *attached.Controller // likewise
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal

@@ -49,7 +49,7 @@ func (a *Agent) makeParts() error {
 			return err
 		}
 		a.workloads, mayMoveCold = h, h.MayMoveCold
-		a.attached, attached = h.Attached(), h.Attached()
+		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
 	}
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor

@@ -7,6 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/jobs"
 	"drover/worker/internal/prepare"
 	"drover/worker/internal/workloads/attached"
 )
@@ -45,6 +46,14 @@ func (s service) ReceiveNeeded(_ context.Context, piece workerapi.NeededPiece) e
 	return s.preparation.Receive(piece)
 }
 
-func (s service) OwnCopies(ctx context.Context, units []string) ([]workerapi.OwnCopy, error) {
-	return s.preparation.OwnCopies(ctx, units)
+func (s service) OwnCopies(ctx context.Context, names []string) ([]workerapi.OwnCopy, error) {
+	found, err := s.preparation.OwnCopies(ctx, slices.DeleteFunc(slices.Clone(names), jobs.IsName))
+	if err != nil {
+		return nil, err
+	}
+	own, err := s.jobs.OwnJobs(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !jobs.IsName(name) }))
+	for _, name := range own {
+		found = append(found, workerapi.OwnCopy{Unit: name, Runs: true})
+	}
+	return found, err
 }

@@ -8,12 +8,14 @@ package attached
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -173,6 +175,18 @@ func (c *Controller) Jobs(name string) []string {
 	value, _ := c.shown.Load(name)
 	names, _ := value.([]string)
 	return names
+}
+
+// OwnJobs returns those of the names under which this host runs a job that follows none of its workloads, past or present.
+func (c *Controller) OwnJobs(ctx context.Context, names []string) ([]string, error) {
+	if c == nil {
+		return nil, nil
+	}
+	for _, r := range c.here.Store.All() {
+		known := c.Jobs(r.Spec.Name)
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(known, name) })
+	}
+	return jobs.Ungated(ctx, names)
 }
 
 // files returns this host's files without the volumes of its workloads, and without more.
