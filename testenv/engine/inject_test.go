@@ -110,15 +110,18 @@ func TestAProcessThatCannotBeWatchedIsHashed(t *testing.T) {
 		v.works(t)
 		v.ends(t)
 
-		d := startPatient(t, "reads past the page cache")
-		tr = newWP(d.tree)
-		st, err := tr.Round(t.Context(), ignore)
-		if must(t, err); st.Tracker != "hash" || !strings.Contains(st.Fallback, "O_DIRECT") {
-			t.Errorf("%+v", st)
+		for what, why := range map[string]string{"reads past the page cache": "O_DIRECT", "has a file on FUSE": "FUSE"} {
+			d := startPatient(t, what)
+			tr = newWP(d.tree)
+			st, err := tr.Round(t.Context(), ignore)
+			if must(t, err); st.Tracker != "hash" || !strings.Contains(st.Fallback, why) {
+				t.Errorf("%+v", st)
+			}
+			must(t, tr.Close())
+			d.untouched(t)
+			d.ends(t)
 		}
-		must(t, tr.Close())
-		d.untouched(t)
-		d.ends(t)
+		must(t, unix.Unmount(fuseDir, unix.MNT_DETACH))
 
 		c := startOutside(t, "churn", "-processes", "2", "-say", "20ms")
 		c.works(t)

@@ -189,6 +189,8 @@ func afflict(what string) (err error) {
 	case "reads past the page cache":
 		_, err = unix.Open("/usr/local/bin/enginetest", unix.O_RDONLY|unix.O_DIRECT, 0)
 		return err
+	case "has a file on FUSE":
+		return openOnFUSE()
 	case "has pinned memory":
 		return pinMemory()
 	case "runs program after program":
@@ -199,6 +201,23 @@ func afflict(what string) (err error) {
 		return leakUserfaultfd()
 	}
 	return nil
+}
+
+// fuseDir is where openOnFUSE leaves a mount.
+const fuseDir = "/mnt"
+
+// openOnFUSE holds the root of a FUSE file system. That needs no server, and without one no access waits.
+func openOnFUSE() error {
+	server, err := unix.Open("/dev/fuse", unix.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(server)
+	if err := unix.Mount("none", fuseDir, "fuse.test", 0, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", server)); err != nil {
+		return err
+	}
+	_, err = unix.Open(fuseDir, unix.O_PATH, 0)
+	return err
 }
 
 // lostIt is what a patient says whose own file was closed by somebody else.
