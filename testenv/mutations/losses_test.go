@@ -1,18 +1,20 @@
 package mutations
 
+const takers = "worker/internal/workloads/capture/points.go"
+
 // switchedFaults are faults by which drover has lost data or stayed down while health was ok.
 var switchedFaults = []switched{
-	// The race took about 600 orders to happen. So the first and second edits widen it: a move overlooks a protection
-	// until that has a point, and the point waits a while for the move's dump. The others take the defences away.
+	// The race took about 600 orders to happen. So the first three edits widen it: a move overlooks a protection until that
+	// has a point, and the point waits a while for a move and its dump. The others take the defences away.
 	{"a restore point thaws the source of a move", []edit{
 		{"worker/internal/snapshot/points/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.said.Newest.IsZero() {"},
-		{"worker/internal/workloads/capture/points.go", "\tvar m snapshot.Manifest\n",
-			"\tfor i := 0; FAULT && i < 500 && !freezer.Frozen(t.Record.Place.Cgroup); i++ { time.Sleep(10 * time.Millisecond) }\n" +
-				"\tif FAULT { time.Sleep(time.Second) }\n\tvar m snapshot.Manifest\n"},
+		{takers, "\town := &turn{", "\tfor i := 0; FAULT && t.First() && i < 400 && !t.e.Record().IsSource(); i++ { time.Sleep(10 * time.Millisecond) }\n\town := &turn{"},
+		{takers, "\tvar m snapshot.Manifest\n", "\tfor FAULT && t.e.Record().IsSource() && !freezer.Frozen(t.Record.Place.Cgroup) { time.Sleep(10 * time.Millisecond) }\n" +
+			"\tif FAULT && t.e.Record().IsSource() { time.Sleep(500 * time.Millisecond) }\n\tvar m snapshot.Manifest\n"},
 		{"worker/internal/workloads/dumps/interrupted.go", "MayChange(what); err != nil {", "MayChange(what); err != nil && !FAULT {"},
 		{"worker/internal/keeper/holder.go", `if holder == "" || `, `if FAULT || holder == "" || `},
 		{"worker/internal/session/live_hold.go", "\ts := l.src\n", "\tif FAULT { return }\n\ts := l.src\n"}},
-		drawing{"db", "^migrate: .*1s$|^protect|^unprotect", 60,
+		drawing{"db", "^migrate: .*1s$|^protect: .*detach", 45,
 			`by eve`, "60s"}, "1: db executes on"},
 	{"a crash's successor replaces the last point", []edit{{"worker/internal/snapshot/points/epochs.go",
 		"retention.SameTree(p.Time, p.Started, later.Started)", "(FAULT || retention.SameTree(p.Time, p.Started, later.Started))"}},
@@ -49,6 +51,7 @@ var switchedFaults = []switched{
 	{"a package's script fails on a former host", []edit{
 		{supervisors + "cold.go", "return fmt.Sprintf(disarmed, dropIn(unit))",
 			`return strings.Replace(fmt.Sprintf(disarmed, dropIn(unit)), "Condition", map[bool]string{false: "Condition", true: "Assert"}[FAULT], 1)`},
+		{supervisors + "cold.go", "import (\n", "import (\n\t\"strings\"\n"},
 		{supervisors + "guard.go", "return !u.loaded || ", "return FAULT || !u.loaded || "}},
 		drawing{"web,store", "^migrate: web --to ~web --probation 300ms$|^package-upgrade", 2,
 			`^0s package-upgrade: (beta|gamma);[^;]*migrate.*300ms;`, "60s"}, "10: a package's start of"}, // on its hosts, the upgrade could fail the move

@@ -167,5 +167,8 @@ func (w *world) upgrade([]string) {
 		if d.kind == run && w.record.workload(d.name).Spec.Restart == "" {
 			w.insist("update "+d.name, func() bool { return w.do("update", d.name, "--restart", d.restart).ok() })
 		}
+		if accept := "differs:" + ledger; d.kind == unit && w.old && !slices.Contains(w.record.workload(d.name).Spec.Accepted, accept) {
+			w.insist("update "+d.name, func() bool { return w.do("update", d.name, "--accept", accept).ok() })
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/testenv/year/script"
 )
@@ -44,6 +45,18 @@ func (w *world) giveOrders(operator string, round script.Round, others *desks) {
 		}
 		w.playStep(s)
 		others.end(operator)
+	}
+}
+
+// afterRefusal is how long an operator holds back after a refusal. Otherwise most orders would be spent on the same state.
+const afterRefusal = time.Second
+
+// order types a command of a rush. It follows no advice: that is mostly to abort a colleague's move, so that few would
+// reach their freeze.
+func (w *world) order(interrupt time.Duration, args []string) {
+	if w.doUntil(interrupt, args...).code == errs.Conflict.ExitCode() {
+		w.trace.count("orders that were refused for a conflict", 1)
+		wait.Sleep(w.ctx, afterRefusal)
 	}
 }
 

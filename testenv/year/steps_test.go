@@ -70,8 +70,8 @@ func (w *world) playStep(s script.Step) {
 		return
 	}
 	args = append(strings.Fields(s.Event), args...)
-	if s.Operator != "" { // the advice of most refusals is to abort a colleague's move, so that few would reach their freeze
-		w.doUntil(cmp.Or(s.Interrupt, attention), args...)
+	if s.Operator != "" {
+		w.order(cmp.Or(s.Interrupt, attention), args)
 		return
 	}
 	w.doAndObey(cmp.Or(s.Interrupt, attention), args...)
