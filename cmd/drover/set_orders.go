@@ -127,7 +127,11 @@ func (a *app) restartSet(ctx context.Context, c *cluster, set render.Set, grace 
 		return a.restartEach(ctx, c, set, grace)
 	}
 	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
-		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start set/%s starts the members that were stopped", set.Name)
+		next := "drover start set/" + set.Name + " starts the members that were stopped"
+		if own := errs.NextOf(err); own != "" {
+			next += "; " + own
+		}
+		return errs.New(errs.KindOf(err), "%w", err).WithNext("%s", next)
 	}
 	return a.startSet(ctx, c, set)
 }

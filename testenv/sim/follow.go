@@ -306,8 +306,10 @@ func (fo *follower) restart() {
 			p.tree.alive, p.tree.signal = false, int(syscall.SIGTERM)
 		}
 	case !fo.service.Disarmed && !h.shutsDown:
-		h.unit.stop()
-		h.startUnit()
+		p.restart.StopReason, p.restart.RestartOrdered = restart.ByOrder, true
+		if fo.disarm(false) && p.tree.alive {
+			p.tree.alive, p.tree.signal = false, int(syscall.SIGTERM)
+		}
 	}
 }
 
