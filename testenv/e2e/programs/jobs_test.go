@@ -139,6 +139,32 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	tillJobsAre(t, s.Alpha, "inactive")
 }
 
+// A job that holds a file of the volume open is no foreign writer, although it outlasts the doctor's patience.
+func TestAMoveWaitsForARunningJobThatWritesToTheVolume(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Beta, tillService)
+	on(t, s.Alpha, tillService+`systemctl -q enable --now till
+printf '#!/bin/sh\n[ -e $1 ] && exit\nexec >$1; echo began; until [ -e /run/finish ]; do sleep 0.1; done; echo ended\n' >/usr/local/bin/import
+chmod +x /usr/local/bin/import; cd /etc/systemd/system
+printf 'SHELL=/bin/bash\n* * * * * till . /etc/default/till; /usr/local/bin/import /var/lib/till/by-cron\n' >/etc/cron.d/till
+printf '[Service]\nType=oneshot\nUser=till\nExecStart=/usr/local/bin/import /var/lib/till/by-timer\n' >import.service
+printf '[Timer]\nOnActiveSec=1\nAccuracySec=1ms\n[Install]\nWantedBy=timers.target\n' >import.timer
+systemctl -q enable --now import.timer`)
+	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
+	on(t, s.Alpha, "timeout 90 sh -c 'until test -s /var/lib/till/by-cron; do sleep 0.2; done'")
+
+	s.Do(t, "migrate", "till", "--to", "beta", "--detach")
+	hosttest.Eventually(t, "the move waits for both jobs", func() bool {
+		return hasAll(s.Do(t, "show", "till"), "waiting for the end of a job")
+	})
+	on(t, s.Alpha, "touch /run/finish")
+	hosttest.Eventually(t, "till has moved", func() bool {
+		w := s.Workload(t, "till")
+		return w.Owner == "beta" && w.Migration == ""
+	})
+	on(t, s.Beta, "grep ended /var/lib/till/by-cron; grep ended /var/lib/till/by-timer")
+}
+
 func TestJobsEndWithTheLeaseWhileTheWorkerIsDown(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, tillService+tillJobs)

@@ -13,6 +13,7 @@ import (
 type Attached interface {
 	Inspect(ctx context.Context, w workload.Status, inv *workerapi.Inventory) (_ []workerapi.Finding, paths []string, err error)
 	CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error)
+	InJob(ctx context.Context, name string) (func(pid int) bool, error)
 	AwaitJobs(ctx context.Context) bool
 }
 
@@ -24,6 +25,14 @@ func (d Doctor) inspectAttached(ctx context.Context, tree *base.Tree, w workload
 	found, paths, err := d.Attached.Inspect(ctx, w, &tree.Inv)
 	volumes.DropStaying(&tree.Findings, paths)
 	tree.Findings.List = append(tree.Findings.List, found...)
+	return err
+}
+
+// noteRunningJobs tells a tree which processes a move would wait for.
+func (d Doctor) noteRunningJobs(ctx context.Context, tree *base.Tree) (err error) {
+	if d.Attached != nil {
+		tree.InJob, err = d.Attached.InJob(ctx, tree.Spec.Name)
+	}
 	return err
 }
 

@@ -111,6 +111,9 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := in.ipc.CheckSharers(w); err != nil {
 		return errs.Wrap(err, "look who shares the memory of service %s", w.Name)
 	}
+	if err := d.noteRunningJobs(ctx, tree); err != nil {
+		return err
+	}
 	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of service %s", w.Name)
 }
 

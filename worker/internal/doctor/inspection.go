@@ -71,6 +71,9 @@ func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here 
 	if err != nil || !volumes.Discovers(w.Spec) {
 		return in, err
 	}
+	if err := d.noteRunningJobs(ctx, in.tree); err != nil {
+		return nil, err
+	}
 	var found discover.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
@@ -79,9 +82,11 @@ func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here 
 		}
 	}
 	if len(found.Taken) > 0 {
+		inJob := in.tree.InJob
 		if in, err = inspectTree(ctx, t, w.Spec.WithFound(slices.Concat(kept, discover.Paths(found.Taken))), w.Epoch, facts); err != nil {
 			return nil, err
 		}
+		in.tree.InJob = inJob
 	}
 	if err := volumes.RecordFound(ctx, in.tree, w, here, found); err != nil {
 		return nil, err

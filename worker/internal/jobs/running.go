@@ -5,18 +5,47 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/supervisor"
+	"drover/worker/internal/tree/cgroup"
 )
 
-// Running returns those of the jobs that have a run under way.
-func Running(ctx context.Context, all []Job) (running []Job, err error) {
+// Runs describes the runs of some jobs that are under way.
+type Runs struct {
+	Jobs    []Job    // those that have one
+	forks   []int    // the processes of cron and run-parts that wait for one
+	cgroups []string // of the units that are busy with one, below the mount point
+}
+
+// Has reports whether a process is part of one of the runs.
+func (r Runs) Has(pid int) bool {
+	if len(r.Jobs) == 0 {
+		return false
+	}
+	group, err := cgroup.Of(strconv.Itoa(pid))
+	if err == nil && slices.ContainsFunc(r.cgroups, func(unit string) bool { return mounts.Below(unit, group) }) {
+		return true
+	}
+	for pid > 1 {
+		p, _ := proc.Stat(pid) // one that has ended has no parent
+		pid = p.Parent
+		if slices.Contains(r.forks, pid) {
+			return true
+		}
+	}
+	return false
+}
+
+// Running returns the runs of the jobs that are under way.
+func Running(ctx context.Context, all []Job) (running Runs, err error) {
 	if len(all) == 0 {
-		return nil, nil
+		return Runs{}, nil
 	}
 	runs, entries := sync.OnceValue(runsOfCron), sync.OnceValue(cronJobs)
 	err = withUnits(ctx, func(u supervisor.Units) error {
@@ -31,9 +60,16 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 			if err != nil {
 				return err
 			}
-			isOurs := func(r cronRun) bool { return r.mayBeOf(j, entries()) }
-			if d.Busy || j.Unit == "" && slices.ContainsFunc(runs(), isOurs) {
-				running = append(running, j)
+			var forks []int
+			if j.Unit == "" {
+				forks = j.forksAmong(runs(), entries())
+			}
+			if d.Busy || len(forks) > 0 {
+				running.Jobs = append(running.Jobs, j)
+				running.forks = append(running.forks, forks...)
+			}
+			if d.Busy && d.Cgroup != "" {
+				running.cgroups = append(running.cgroups, d.Cgroup)
 			}
 		}
 		return nil
@@ -47,6 +83,7 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 
 // cronRun is a process that cron or run-parts has started.
 type cronRun struct {
+	fork   int       // its parent
 	args   []string  // its command line now
 	user   string    // LOGNAME, which cron sets and no entry can; "" if the process has dropped it
 	began  time.Time // when cron forked for it
@@ -60,6 +97,16 @@ const (
 	// bootsWithin is how long after its own start cron starts the entries with @reboot.
 	bootsWithin = 10 * time.Second
 )
+
+// forksAmong returns the parents of those of the runs that may be j's.
+func (j Job) forksAmong(runs []cronRun, all []Job) (forks []int) {
+	for _, r := range runs {
+		if r.mayBeOf(j, all) {
+			forks = append(forks, r.fork)
+		}
+	}
+	return forks
+}
 
 // mayBeOf reports whether r may be a run of j. all are the entries and scripts of this host.
 func (r cronRun) mayBeOf(j Job, all []Job) bool {
@@ -129,7 +176,7 @@ func runsOfCron() (runs []cronRun) {
 		if len(children) == 0 {
 			continue
 		}
-		r := cronRun{args: listOf(children[0], "cmdline"), began: time.Now().Add(-p.Age())}
+		r := cronRun{fork: pid, args: listOf(children[0], "cmdline"), began: time.Now().Add(-p.Age())}
 		if child, err := proc.Stat(children[0]); err != nil || child.Zombie() || child.Comm == "cron" { // p is the daemon
 			continue
 		}

@@ -24,8 +24,8 @@ func TestAnotherEntryWithTheSameProgramIsNoRunOfAJob(t *testing.T) {
 		t.Fatal(err)
 	}
 	for command, want := range map[string]int{daemon: 1, daemon + "%input": 1, "env /opt/db/report": 0} {
-		if got, err := Running(t.Context(), []Job{{File: systemCrontab, Command: command}}); err != nil || len(got) != want {
-			t.Errorf("%s has %d runs: %v", command, len(got), err)
+		if got, err := Running(t.Context(), []Job{{File: systemCrontab, Command: command}}); err != nil || len(got.Jobs) != want {
+			t.Errorf("%s has %d runs: %v", command, len(got.Jobs), err)
 		}
 	}
 }
@@ -44,8 +44,8 @@ func TestARunIsFoundAfterItsShellHasReplacedItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := Job{File: systemCrontab, Schedule: "* * * * *", User: "root", Command: "source /etc/default/till; till-import"}
-	if got, err := Running(t.Context(), []Job{job}); err != nil || len(got) != 1 {
-		t.Errorf("%d runs: %v", len(got), err)
+	if got, err := Running(t.Context(), []Job{job}); err != nil || len(got.Jobs) != 1 {
+		t.Errorf("%d runs: %v", len(got.Jobs), err)
 	}
 }
 

@@ -32,6 +32,8 @@ type Tree struct {
 	Members   map[int]bool      // the host's pids of the tree's processes, including some that were forked after Procs was read
 	Container *container.Report // what the container manager says; nil if it was not asked or this is no container
 	Sandbox   sandbox.Sandbox   // the service's systemd sandbox; zero unless UsesPlaceholder
+	// InJob reports whether a process is part of a running job of the workload. It ends before the tree is frozen.
+	InJob func(pid int) bool
 
 	HasKernelThread bool
 	IsService       bool // the tree is in the cgroup of a systemd service
@@ -55,7 +57,7 @@ type Tree struct {
 // NewTree returns a Tree whose processes are not yet listed.
 func NewTree(spec workload.Spec) *Tree {
 	return &Tree{
-		Spec: spec, Members: map[int]bool{}, CanInject: inject.Supported,
+		Spec: spec, Members: map[int]bool{}, InJob: func(int) bool { return false }, CanInject: inject.Supported,
 		Suspects: Suspects{counts: map[*Blocker]int{}}, tables: map[string]mounts.Table{},
 	}
 }

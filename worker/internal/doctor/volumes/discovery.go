@@ -49,7 +49,7 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 	for _, d := range found.Taken {
 		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true})
 	}
-	users, err := foreignUsers(ctx, kept, base.Outside(w))
+	users, err := foreignUsers(ctx, kept, foreignTo(tree, w))
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func findVolumes(
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(base.Distributed, m.FSType)
 		},
 		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) {
-			return obstacles(ctx, dirs, w, here, host, allow)
+			return obstacles(ctx, dirs, foreignTo(tree, w), w, here, host, allow)
 		},
 	})
 }
@@ -183,11 +183,17 @@ func resolved(words []string) (paths []string) {
 	return slices.Compact(paths)
 }
 
+// foreignTo returns a predicate for the processes that would go on here after the tree has left.
+func foreignTo(tree *base.Tree, w workload.Status) func(pid int) bool {
+	outside := base.Outside(w)
+	return func(pid int) bool { return outside(pid) && !tree.InJob(pid) }
+}
+
 // obstacles says for each directory why it cannot leave this host with w; "" if it can.
 func obstacles(
-	ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, allow tolerance,
+	ctx context.Context, dirs []string, foreign func(pid int) bool, w workload.Status, here []workload.Status, host mounts.Table, allow tolerance,
 ) ([]string, error) {
-	users, err := foreignUsers(ctx, dirs, base.Outside(w))
+	users, err := foreignUsers(ctx, dirs, foreign)
 	if err != nil {
 		return nil, err
 	}

@@ -127,6 +127,18 @@ func (c *Controller) PauseJobs(ctx context.Context, name string, id migration.ID
 	}
 }
 
+// InJob returns a predicate for the processes of a workload's jobs that are running now. A move waits for their end.
+func (c *Controller) InJob(ctx context.Context, name string) (func(pid int) bool, error) {
+	var all []jobs.Job
+	c.mu.Lock()
+	if s := c.all[name]; s != nil {
+		all = slices.Clone(s.Jobs)
+	}
+	c.mu.Unlock()
+	running, err := jobs.Running(ctx, all)
+	return running.Has, errs.Wrap(err, "look for running jobs of service %s", name)
+}
+
 // AwaitJobs waits briefly until no workload's job is running. It reports false if this host has no such jobs, or one
 // goes on.
 func (c *Controller) AwaitJobs(ctx context.Context) bool {
@@ -145,10 +157,10 @@ func (c *Controller) AwaitJobs(ctx context.Context) bool {
 func awaitJobs(ctx context.Context, all []jobs.Job, limit time.Duration, waits func(note string)) error {
 	for began, said := time.Now(), ""; ; {
 		running, err := jobs.Running(ctx, all)
-		if err != nil || len(running) == 0 {
+		if err != nil || len(running.Jobs) == 0 {
 			return err
 		}
-		names := strings.Join(jobs.Names(running), ", ")
+		names := strings.Join(jobs.Names(running.Jobs), ", ")
 		if names != said {
 			waits("waiting for the end of a job: " + names)
 		}
