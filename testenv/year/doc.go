@@ -42,7 +42,7 @@
 //     get ctrl-C.
 //   - A mover: live and cold moves, drains and restarts, with a key that may not end a workload.
 //   - The world: crashes, restarts, package upgrades, reboots, soft reboots, power cuts, partitions, firewall reloads,
-//     killed daemons.
+//     killed daemons, and a crash on a move's target in probation, after a client was told of a write there.
 //   - Storage: full disks, failing writes, damaged points, and a bucket that refuses requests or archives its objects.
 //   - Disasters: a power cut of the whole cluster (the event blackout), an upgrade, a replaced member, and the three
 //     ways to survive the loss of the coordinators; other steps go on between a backup and its restore.
@@ -52,6 +52,9 @@
 // Even seeds begin with the last release, and upgrade it in their first round. Their operators keep its spellings, and
 // the others use those of the help. A new verb fails a test in cmd/drover until the tables have it as an event or as
 // read-only.
+//
+// With -rush, a round is 60 orders from three operators at once. Each gives the next when the last has ended, and all
+// are busy with the same workload, so that moves meet protections, checkpoints and restarts at any point.
 //
 // After a round the faults end, and the operator undoes only what they have asked for: stops, pauses, cordons, limits,
 // mutes and removals. All else must heal by itself or by the advice of health. Archived objects stay so until health
@@ -74,10 +77,11 @@
 //	11  db and store, whose environment file is edited after each round
 //	12  the project's containers and versions after each round; after a recovery, only that no image is older than its data
 //
-// A time is given up by a recovery, from its point's time on; by a move that was reclaimed; and by the restore of a
-// checkpoint. A failover from a host that only a maintenance has taken down excuses nothing. memo and draft may also
-// lose writes in a round in which the world or an operator has ended their tree; a mover's command is no excuse, nor is
-// a cold move of draft. The summary counts the writes that each kind has cost.
+// A time is given up by a recovery, from its point's time on; by a move that was reclaimed on a person's word; and by the
+// restore of a checkpoint. Any other reclaim may cost only what memo and draft have in memory. A failover from a host
+// that only a maintenance has taken down excuses nothing. memo and draft may also lose writes in a round in which the
+// world or an operator has ended their tree; a mover's command is no excuse, nor is a cold move of draft. The summary
+// counts the writes that each kind has cost.
 //
 // The warning workload-restarted counts as ok, because it only goes with time, and so does points-evicted after a full
 // disk. So does older-point-damaged once it is muted on health's advice, but only for a workload whose points the world
@@ -90,6 +94,7 @@
 //	make year ARGS='-script /tmp/failed -shrink 10'     # plays a script, and shortens it if it fails
 //	make year ARGS='-workload db -events "reboot|migrate"'
 //	make year ARGS='-cast memo -like "^crash|--mode cold"'    # only this workload, and only such steps
+//	make year-rush                                      # four seeds of 250 orders
 //	make year-docker
 //	make year-faults
 //
