@@ -115,7 +115,7 @@ func (u *upgrade) drain(t *testing.T, node string) {
 	u.count(t, "a drain of "+node)
 }
 
-// finish takes the steps of docs/compatibility.md. Then it moves the pods, and has their containers restart on their files.
+// finish takes the steps of CHANGELOG.md. Then it moves the pods, and has their containers restart on their files.
 func (u *upgrade) finish(t *testing.T) {
 	t.Helper()
 	u.sh(t, "drover-kube manifest --key kube.key | kubectl apply -f -")
