@@ -206,7 +206,7 @@ func paceOf(moves []api.MoveRow, weight func(string) float64) float64 {
 // is stuck.
 func moveEnds(s Source, m api.MoveRow, takes time.Duration) time.Time {
 	for _, r := range m.Reasons {
-		if r.Code == reason.WaitsForQuiet || r.Code == reason.WaitsForHost || r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
+		if r.Code == reason.WaitsForQuiet || r.Code == reason.WaitsForJob || r.Code == reason.WaitsForHost || r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
 			return time.Time{}
 		}
 	}

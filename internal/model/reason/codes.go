@@ -126,6 +126,7 @@ const (
 	WaitsForFiles     = "waits-for-files"
 	WaitsForProbation = "waits-for-probation"
 	WaitsForQuiet     = "waits-for-quiet"
+	WaitsForJob       = "waits-for-job"
 	WaitsForTurn      = "waits-for-turn"
 	WaitsForGroup     = "waits-for-group"
 	WaitsForSet       = "waits-for-set"
@@ -248,6 +249,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForFiles, "The service runs on the target, and its files are still being written to the disks there."},
 	{WaitsForProbation, "The service runs on the target, and the source keeps its copy held until that has proved to last."},
 	{WaitsForQuiet, "The service would stand still for longer than its move may take, as a rule because it writes so much."},
+	{WaitsForJob, "A job of the service is running, and the move does not pause the service before that has ended."},
 	{WaitsForTurn, "A plan, a link or the fleet moves only so many services at once, and a host cuts over one at a time."},
 	{WaitsForGroup, "As many of the service's group are moving as may at once."},
 	{WaitsForSet, "The service moves with others, which have not come as far yet."},

@@ -154,14 +154,14 @@ systemctl -q enable --now import.timer`)
 	on(t, s.Alpha, "timeout 90 sh -c 'until test -s /var/lib/till/by-cron; do sleep 0.2; done'")
 
 	s.Do(t, "migrate", "till", "--to", "beta", "--detach")
-	hosttest.Eventually(t, "the move waits for both jobs", func() bool {
-		return hasAll(s.Do(t, "show", "till"), "waiting for the end of a job")
+	id := s.Workload(t, "till").Migration
+	s.AwaitMigration(t, id, "waits for both jobs", func(m api.Migration) bool {
+		return slices.ContainsFunc(m.Reasons, func(r reason.Reason) bool {
+			return r.Code == reason.WaitsForJob && hasAll(r.Text, "import.timer", "/etc/cron.d/till")
+		})
 	})
 	on(t, s.Alpha, "touch /run/finish")
-	hosttest.Eventually(t, "till has moved", func() bool {
-		w := s.Workload(t, "till")
-		return w.Owner == "beta" && w.Migration == ""
-	})
+	s.AwaitEnd(t, id)
 	on(t, s.Beta, "grep ended /var/lib/till/by-cron; grep ended /var/lib/till/by-timer")
 }
 

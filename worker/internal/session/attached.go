@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/tree"
 )
@@ -78,10 +79,14 @@ func (f *fileSender) handOverIsDue() bool {
 // handOver switches the workload's jobs off, waits for those that run, and sends them and the start files for the last
 // time before the pause. It calls waits before it waits for a job.
 func (f *fileSender) handOver(ctx context.Context, waits func()) error {
+	began := time.Now().UTC()
 	err := f.s.host.cfg.Attached.PauseJobs(ctx, f.s.req.Spec.Name, f.s.req.Migration, func(note string) {
 		waits()
-		f.s.publish(note, func(st *workerapi.SessionState) { st.Progress.Note = note })
+		why := reason.New(reason.WaitsForJob, "%s", note).WithCommand("to give the move up: drover abort %s", f.s.req.Spec.Name)
+		why.Since = began
+		f.s.publish(note, func(st *workerapi.SessionState) { st.Progress.Waits = why })
 	})
+	f.s.publishProgress(func(p *workerapi.Progress) { p.Waits = reason.Reason{} })
 	if err == nil {
 		err = f.sendAttached(ctx)
 	}

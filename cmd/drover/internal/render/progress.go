@@ -19,7 +19,7 @@ type MigrationProgress api.Migration
 func (v MigrationProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
 func (v MigrationProgress) stage() string {
-	return fmt.Sprintf("%s %d", doing(v.Phase), v.Progress.Round)
+	return fmt.Sprintf("%s %d %s", doing(v.Phase), v.Progress.Round, v.Progress.Waits.Code)
 }
 
 func (v MigrationProgress) line() string {
@@ -40,6 +40,7 @@ func (v MigrationProgress) details() (parts []string) {
 	say(p.Rate > 0, "%s", rateOf(p.Rate))
 	say(p.Limit > 0, "of %s allowed", rateOf(float64(p.Limit)))
 	say(p.Waits.Code == reason.WaitsForQuiet, "waiting for a quiet moment")
+	say(p.Waits.Code == reason.WaitsForJob, "%s", p.Waits.Text)
 	say(p.Throttle > 0, "slowed down by %d%%", p.Throttle)
 	say(p.BlackoutGuess > 0 && v.Blackout == 0, "pause ~%s", Span(p.BlackoutGuess))
 	say(p.TimeLeft > 0, "%s", roundLeft(p.TimeLeft))
@@ -91,6 +92,9 @@ func (v MigrationProgress) block() []string {
 	}
 	if p.Waits.Code == reason.WaitsForQuiet {
 		rounds += "; waiting for a quiet moment"
+	}
+	if p.Waits.Code == reason.WaitsForJob {
+		rounds += "; " + p.Waits.Text
 	}
 	if p.Throttle > 0 {
 		rounds += fmt.Sprintf("; slowed down by %d%%", p.Throttle)
