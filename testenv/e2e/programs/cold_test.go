@@ -194,7 +194,8 @@ func databaseMovesCold(t *testing.T, s *fixture.Cluster) {
 // containerMovesCold adopts the running container db of alpha, and moves it cold.
 func containerMovesCold(t *testing.T, s *fixture.Cluster) {
 	const look = "podman inspect db -f '{{.Id}} {{.State.Status}}'; podman exec db cat /new /data/f /own/f"
-	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own",
+		"--accept", "secret:word")
 	want := on(t, s.Alpha, look)
 	if *allCold {
 		on(t, s.Beta, "mv /usr/bin/conmon /usr/bin/conmon.real; printf '%s\\n' '#!/bin/sh' 'case \"$*\" in *--restore*|*--version*) exec /usr/bin/conmon.real \"$@\";; esac; exit 1' > /usr/bin/conmon; chmod +x /usr/bin/conmon")

@@ -204,6 +204,7 @@ func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {
 	const state = "podman inspect db -f '{{.State.Status}} {{.State.Pid}} {{.RestartCount}}'"
 	before := on(t, s.Alpha, state)
 	s.Do(t, adopt("db")...)
+	s.LeaveClients(t, "db")
 	s.Refuses(t, errs.Refused, []string{"left stopped"}, "checkpoint", "db", "--dir", "/root/db", "--final-state", "stopped")
 	s.Refuses(t, errs.Refused, []string{"left stopped"}, "migrate", "db", "--to", "beta", "--source-final-state", "stopped")
 

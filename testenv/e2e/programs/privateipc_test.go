@@ -67,7 +67,8 @@ func TestAServiceWithPrivateIPCKeepsItsSystemVMemory(t *testing.T) {
 	}
 	on(t, s.Alpha, "systemctl start apart")
 	soon(t, s.Alpha, "ss -Hltn sport = 7071 | grep -q .")
-	s.Do(t, "adopt", "apart", "--unit", "apart", "--host", "alpha")
+	s.Do(t, "adopt", "apart", "--unit", "apart", "--host", "alpha", "--accept", "stays:/dev/shm/theirs")
+	s.LeaveClients(t, "apart")
 
 	const objects = "nsenter --ipc -t $(pgrep -oxf '/usr/bin/python3 /srv/apart.py') ipcs"
 	asked, had := 0, on(t, s.Alpha, objects)

@@ -28,6 +28,7 @@ func TestAdoptedTreesOutliveARollingUpgrade(t *testing.T) {
 	on(t, s.Beta, script+"echo 10000 > /proc/sys/kernel/ns_last_pid")
 	on(t, s.Alpha, script+"echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl start nginx; setsid -f "+loopRoot+" </dev/null >/dev/null 2>&1")
 	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
+	s.LeaveClients(t, "web")
 	s.Do(t, "adopt", "loop", "--pid", on(t, s.Alpha, "pgrep -xf '"+loopRoot+"'"), "--host", "alpha")
 	have := func(m *cluster.Member, version string) {
 		t.Helper()
