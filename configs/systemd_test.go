@@ -52,6 +52,14 @@ func TestTheWorkersTreesInheritNoHardeningOfItsUnit(t *testing.T) {
 	}
 }
 
+func TestTheDaemonsWaitForTheDisksOfTheirState(t *testing.T) {
+	for name, dir := range map[string]string{"drover-worker.service": DefaultWorker().StateDir, "drover-coordinator.service": DefaultCoordinator().StateDir} {
+		if got := unit(t, name)["RequiresMountsFor"]; !slices.Equal(got, []string{dir}) {
+			t.Errorf("%s needs the mounts for %v, not for %s", name, got, dir)
+		}
+	}
+}
+
 func TestTheDropInForTheLeastChangesNothingElse(t *testing.T) {
 	settings := unit(t, "drover-worker-least.conf")
 	if caps := settings["CapabilityBoundingSet"]; len(settings) != 1 || len(caps) != 21 {

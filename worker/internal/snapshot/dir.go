@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/owned"
 	"drover/worker/internal/files/volumes"
@@ -47,6 +48,9 @@ func openDir(path string) (*Dir, error) {
 func NewDir(path string) (*Dir, error) {
 	if !filepath.IsAbs(path) || filepath.Clean(path) != path {
 		return nil, errs.New(errs.Invalid, "checkpoint directory %q is not a clean absolute path", path)
+	}
+	if err := fstab.Check(path); err != nil {
+		return nil, err
 	}
 	d, err := openDir(path)
 	made := errors.Is(err, fs.ErrNotExist)

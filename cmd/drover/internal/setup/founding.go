@@ -18,6 +18,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/model/workload"
 )
 
@@ -117,6 +118,9 @@ func (n Cluster) check() error {
 	}
 	if err := pki.ValidName(n.Operator); err != nil {
 		return errs.New(errs.Invalid, "the first administrator: %w", err)
+	}
+	if err := fstab.Check(n.Coordinator.StateDir); err != nil {
+		return err
 	}
 	for _, file := range []string{n.Coordinator.AuthorityFile(), n.Coordinator.IdentityDir(), n.File, n.ClientFile()} {
 		if file == "" {

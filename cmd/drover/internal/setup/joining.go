@@ -15,6 +15,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/transfer/link"
 )
 
@@ -24,7 +25,7 @@ const pendingKey = "joining.key"
 // Member describes the role and identity with which a machine joins.
 type Member struct {
 	Role, Name, Address string
-	Dir                 string // for its identity
+	Dir                 string // for its identity, in its state directory
 	AuthorityFile       string // coordinators only
 	JoinedFile          string // workers only: workload.JoinedFile in the state directory
 	Revoked             bool   // the cluster has removed it, so it needs a new key
@@ -34,6 +35,9 @@ type Member struct {
 func (m Member) Join(ctx context.Context, text string) (api.JoinReply, error) {
 	token, err := pki.ParseToken(text)
 	if err != nil {
+		return api.JoinReply{}, err
+	}
+	if err := fstab.Check(filepath.Dir(m.Dir)); err != nil {
 		return api.JoinReply{}, err
 	}
 	key, err := m.key()

@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 )
 
 // Restoration is a coordinator that is made from a backup.
@@ -28,6 +29,9 @@ func (r Restoration) Check() error {
 		return errs.New(errs.Invalid, "the administrator: %w", err)
 	}
 	dir := r.Coordinator.StateDir
+	if err := fstab.Check(dir); err != nil {
+		return err
+	}
 	for _, file := range []string{r.Coordinator.AuthorityFile(), r.Coordinator.IdentityDir(), filepath.Join(dir, "record")} {
 		if _, err := os.Lstat(file); err == nil {
 			return errs.New(errs.Conflict, "%s exists already: nothing is overwritten", file).

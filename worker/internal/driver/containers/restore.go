@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
@@ -100,6 +101,11 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 	c, err := managerOf(r.Spec).Mover.Plan(ctx, inv)
 	if err != nil {
 		return err
+	}
+	if c.Store != "" {
+		if err := fstab.Check(c.Store); err != nil {
+			return err
+		}
 	}
 	shareHostFiles(h, &c, inv.Container)
 	shareVolumes(&c, *r, h.Store.Others(r.Spec.Name))

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
@@ -51,7 +53,7 @@ func (o offer) check(sent pki.Transfer) error {
 }
 
 func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn net.Conn) error {
-	if err := o.check(sent); err != nil {
+	if err := cmp.Or(o.check(sent), fstab.Check(s.dir)); err != nil {
 		return err
 	}
 	if o.Moved != nil {
