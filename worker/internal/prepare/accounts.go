@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	workerapi "drover/worker/api"
+	containers "drover/worker/internal/container/managers"
 )
 
 // accounts are the users and groups in a host's own files. Those of a directory service are the same on all hosts.
@@ -80,8 +81,9 @@ func (all accounts) needed(userKeys, groupKeys []string) (users, groups []worker
 
 // addAccounts plans the groups, users and memberships that a host lacks.
 func (p *plan) addAccounts(here accounts, needs []workerapi.Needs) {
-	groups := numbering{kind: workerapi.MissingGroup, here: here.groups, from: map[string]string{}, taken: idsOf(here.groups)}
-	users := numbering{kind: workerapi.MissingUser, here: here.users, from: map[string]string{}, taken: idsOf(here.users)}
+	renumber := renumbering{containers: containers.DataIn("")}
+	groups := numbering{kind: workerapi.MissingGroup, here: here.groups, from: map[string]string{}, taken: idsOf(here.groups), renumber: renumber}
+	users := numbering{kind: workerapi.MissingUser, here: here.users, from: map[string]string{}, taken: idsOf(here.users), renumber: renumber}
 	for _, n := range needs {
 		groups.taken, users.taken = append(groups.taken, idsOf(n.Groups)...), append(users.taken, idsOf(n.Users)...)
 	}
@@ -114,6 +116,8 @@ type numbering struct {
 	wanted []workerapi.Account // those that were checked
 	from   map[string]string   // the hosts that have those, by name
 	taken  []int               // numbers that no advice may propose
+
+	renumber renumbering
 }
 
 // check reports whether the host lacks an account of the host owner, and what is in its way.
@@ -134,14 +138,14 @@ func (n *numbering) check(a workerapi.Account, owner string) (m workerapi.Missin
 	var commands []string
 	if holder, taken := findAccount(n.here, strconv.Itoa(a.ID)); taken {
 		m.Detail += fmt.Sprintf("; here that is %s", holder.Name)
-		commands = append(commands, n.renumber(holder, n.free(a.ID)))
+		commands = append(commands, n.renumber.commands(n.kind, holder, n.free(a.ID)))
 	}
 	if hasName {
 		m.Detail += fmt.Sprintf("; here it has %d", named.ID)
-		commands = append(commands, n.renumber(named, a.ID))
+		commands = append(commands, n.renumber.commands(n.kind, named, a.ID))
 	}
 	if m.Blocks = len(commands) > 0; m.Blocks {
-		m.ByHand = "stop what runs with those numbers, and run: " + strings.Join(commands, " && ")
+		m.ByHand = n.renumber.advice(commands)
 	}
 	return m, true
 }
@@ -157,15 +161,4 @@ func (n *numbering) free(like int) int {
 	}
 	n.taken = append(n.taken, id)
 	return id
-}
-
-// renumber returns the commands that give an account and its files another number. They read its present number, which
-// the advice for another account may have changed. A new owner clears a file's set-ID bits, so they put those back.
-func (n *numbering) renumber(a workerapi.Account, id int) string {
-	table, change := "passwd", "chown"
-	if n.kind == workerapi.MissingGroup {
-		table, change = "group", "chgrp"
-	}
-	return fmt.Sprintf(`old=$(getent %s %s | cut -d: -f3) && %smod -%c %d %[2]s && find / /var /home -xdev -%[4]cid $old -exec %[6]s -h %[5]d {} \; `+
-		`\( -perm -4000 -exec chmod u+s {} \; , -perm -2000 -exec chmod g+s {} \; \)`, table, a.Name, n.kind, n.kind[0], id, change)
 }
