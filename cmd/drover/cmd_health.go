@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -109,6 +110,9 @@ func (v healthView) WriteText(w io.Writer) {
 	fmt.Fprintln(w, render.HealthLine(v.Health))
 	if v.Offsite != nil {
 		fmt.Fprintln(w, render.OffsiteLine(*v.Offsite))
+	}
+	if a := v.SetAside; a != nil && len(a.Hosts) > 0 {
+		fmt.Fprintf(w, "set aside: %s on %s; drover show host/%s lists it\n", render.BytesOf(a.Bytes), strings.Join(a.Hosts, ", "), a.Hosts[0])
 	}
 	for _, c := range v.Checks {
 		fmt.Fprintf(w, "\n%s: %s", c.Severity, c.Code)

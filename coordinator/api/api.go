@@ -211,6 +211,11 @@ type HostRemoval struct {
 	Lost []string `json:"lost,omitempty"` // workloads last known to run there
 	// LastPoints lists the workloads that are lost or may be, and whose newest restore point may have gone with the host.
 	LastPoints []string `json:"last_points,omitempty" since:"5"`
+	// What the host has last reported to have on its disks: files that are set aside, the volumes that workloads have left,
+	// and restore points of these workloads. Nothing deletes them.
+	SetAside []workerapi.SetAside `json:"set_aside,omitempty" since:"10"`
+	OldData  []workerapi.OldData  `json:"old_data,omitempty" since:"10"`
+	Points   []string             `json:"points,omitempty" since:"10"`
 }
 
 // Workload combines a workload's record with its host's last report.

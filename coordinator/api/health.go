@@ -84,6 +84,15 @@ type Health struct {
 	Partial bool `json:"partial,omitempty"`
 	// Offsite is nil if no running workload is to have off-site points.
 	Offsite *OffsiteHealth `json:"offsite,omitempty" since:"5"`
+	// SetAside is nil if no host has files set aside. They are no problem, but nothing deletes them.
+	SetAside *SetAsideHealth `json:"set_aside,omitempty" since:"10"`
+}
+
+// SetAsideHealth adds up the files that hosts have set aside.
+type SetAsideHealth struct {
+	Paths int      `json:"paths"`
+	Bytes int64    `json:"bytes"` // as far as they have been measured
+	Hosts []string `json:"hosts"`
 }
 
 // Check groups all problems with the same reason code.

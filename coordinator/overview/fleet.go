@@ -35,6 +35,7 @@ type Fleet struct {
 	Problems []api.Problem
 
 	offsite   *api.OffsiteHealth
+	setAside  *api.SetAsideHealth
 	totals    api.Totals
 	hosts     []api.HostRow
 	workloads []api.WorkloadRow
@@ -141,6 +142,7 @@ func (f *Fleet) addHosts(s Source) {
 		}
 		f.Partial = f.Partial || h.State == "up" && h.LastSeen.IsZero()
 		f.hosts = append(f.hosts, row)
+		f.addSetAside(h)
 		f.Problems = append(f.Problems, hostProblems(row, maintained[name] != "", s.Now)...)
 	}
 	sortWorstFirst(f.hosts, s.Now, func(h *api.HostRow) []reason.Reason { return h.Reasons })
@@ -167,6 +169,20 @@ func (f *Fleet) addWorkloads(s Source) {
 		}
 	}
 	sortWorstFirst(f.workloads, s.Now, func(w *api.WorkloadRow) []reason.Reason { return w.Reasons })
+}
+
+func (f *Fleet) addSetAside(h api.Host) {
+	if len(h.Facts.SetAside) == 0 {
+		return
+	}
+	if f.setAside == nil {
+		f.setAside = &api.SetAsideHealth{}
+	}
+	f.setAside.Hosts = append(f.setAside.Hosts, h.Name)
+	for _, a := range h.Facts.SetAside {
+		f.setAside.Paths++
+		f.setAside.Bytes += a.Bytes
+	}
 }
 
 func (f *Fleet) addOffsite(w *api.Workload) {
@@ -227,7 +243,7 @@ func sortWorstFirst[T any](rows []T, now time.Time, reasons func(*T) []reason.Re
 // Health returns all problems of the coordinators and the fleet.
 func (f *Fleet) Health(cluster api.ClusterStatus, mutes map[string]record.Mute) api.Health {
 	h := Health(append(ClusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
-	h.Offsite = f.offsite
+	h.Offsite, h.SetAside = f.offsite, f.setAside
 	h.Partial = f.Partial
 	return h
 }

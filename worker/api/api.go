@@ -127,6 +127,7 @@ type HostFacts struct {
 	DiskFree    int64           `json:"disk_free"`                       // bytes, of the state directory
 	Load1       float64         `json:"load1"`
 	SetAside    []SetAside      `json:"set_aside,omitempty" since:"2"`
+	OldData     []OldData       `json:"old_data,omitempty" since:"10"`
 	Started     time.Time       `json:"started"` // of the worker
 	Booted      time.Time       `json:"booted,omitzero" since:"8"`
 	// CertificateUntil is when the worker's certificates expire unless renewed.
@@ -166,6 +167,14 @@ type SetAside struct {
 	Volume   string    `json:"volume"`
 	Workload string    `json:"workload"`
 	Since    time.Time `json:"since"`
+	// Bytes is the space that it takes on the disk. It is 0 until the host has measured that.
+	Bytes int64 `json:"bytes,omitempty" since:"10"`
+}
+
+// OldData is a directory or file that was a volume of a workload which has left a host, or was removed there.
+type OldData struct {
+	Path     string `json:"path"`
+	Workload string `json:"workload"`
 }
 
 // Kept is an entry of a host's page cache: pages of a workload that moved away or whose move there failed, which its

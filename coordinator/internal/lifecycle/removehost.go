@@ -19,6 +19,7 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 			return out, err
 		}
 	}
+	facts := l.fleet.Report(name).Facts
 	silent := l.fleet.Silent(name, time.Now())
 	last := l.lastPointsOn(name)
 	if len(last) > 0 && !o.Off {
@@ -42,6 +43,10 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 			}
 		})
 		l.node.Log.Warn("removed a host that an operator declared off", "host", name, "by", base.By(ctx), "lost", out.Lost)
+	}
+	out.SetAside, out.OldData = facts.SetAside, facts.OldData
+	for _, kept := range facts.Points {
+		out.Points = append(out.Points, kept.Workload)
 	}
 	l.fleet.Forget(name)
 	return out, nil

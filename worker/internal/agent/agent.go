@@ -18,6 +18,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/generation"
 	"drover/transfer/link"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/backups"
 	"drover/worker/internal/doctor"
 	"drover/worker/internal/host/boot"
@@ -47,8 +48,9 @@ type Agent struct {
 	log          *slog.Logger
 	workloads    Workloads
 	doctor       Doctor
-	attached     session.Attached     // nil if Config.Parts has the workloads
-	jobs         *attached.Controller // likewise
+	attached     session.Attached           // nil if Config.Parts has the workloads
+	jobs         *attached.Controller       // likewise
+	oldData      func() []workerapi.OldData // nil if Config.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal

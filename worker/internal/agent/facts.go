@@ -69,6 +69,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if f.SetAside, err = a.workloads.SetAside(); err != nil {
 		a.log.Warn("cannot list the directories that are set aside", "error", err)
 	}
+	if a.oldData != nil {
+		f.OldData = a.oldData()
+	}
 	f.Points, f.PointsFull = a.kept.Summary(), a.kept.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {
 		f.DiskFree = free

@@ -50,6 +50,7 @@ func (a *Agent) makeParts() error {
 		}
 		a.workloads, mayMoveCold = h, h.MayMoveCold
 		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
+		a.oldData = h.OldData
 	}
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor

@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
 	"drover/worker/internal/host/boot"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
@@ -102,6 +104,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
 		h.here.Go(h.services.Guard)
+		h.here.Go(h.here.Asides.Measure)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 	}
@@ -184,7 +187,25 @@ func (h *Host) Close() {
 
 // SetAside lists, sorted by path, the directories that hold files which were moved out of the way of an incoming
 // volume.
-func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.List() }
+func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.Sized() }
+
+// OldData lists the volumes that workloads have left on this host, up to a limit.
+func (h *Host) OldData() (all []workerapi.OldData) {
+	const most = 500
+	here := h.here.Store.All()
+	for _, r := range here {
+		if r.State != records.Gone {
+			continue
+		}
+		for _, path := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.OldData, r.Service.Data)))) { // 0.4.0 has only the latter
+			inUse := slices.ContainsFunc(here, func(other records.Record) bool { return slices.Contains(other.Spec.Carried(), path) })
+			if !inUse && !strings.HasPrefix(path, "/run/") && files.Exists(path) {
+				all = append(all, workerapi.OldData{Path: path, Workload: r.Spec.Name})
+			}
+		}
+	}
+	return all[:min(len(all), most)]
+}
 
 // TimedFence returns the firewall rule that cuts a tree off when its failover lease runs out. The caller installs it.
 func (h *Host) TimedFence(st workload.Status) (f network.TimedFence, err error) {

@@ -36,6 +36,30 @@ func (v HostRemoved) WriteText(w io.Writer) {
 	for _, name := range v.LastPoints {
 		fmt.Fprintf(w, "it may have had the newest restore point of %s; drover list points %[1]s shows the others\n", name)
 	}
+	fmt.Fprintln(w, "\nnothing was deleted there: keep what you need, then wipe its disks")
+	var rows [][]string
+	for _, d := range v.OldData {
+		rows = append(rows, []string{d.Path, "old data of " + d.Workload})
+	}
+	for _, a := range v.SetAside {
+		rows = append(rows, []string{a.Path, "set aside for " + a.Workload + sizeOf(a)})
+	}
+	const state = "state_dir (/var/lib/drover)"
+	if len(v.Points) > 0 {
+		rows = append(rows, []string{state, "restore points of " + strings.Join(v.Points, ", ")})
+	}
+	rows = append(rows,
+		[]string{state, "the host's key, which the cluster no longer accepts, and copies of services' settings and output"},
+		[]string{"/etc/drover", "its configuration, and any keys for off-site storage: these stay valid until you replace them"})
+	Table(w, "PATH HOLDS", rows)
+}
+
+// sizeOf returns text like ", 3 MiB", or "" if the size is unknown.
+func sizeOf(a workerapi.SetAside) string {
+	if a.Bytes == 0 {
+		return ""
+	}
+	return ", " + BytesOf(a.Bytes)
 }
 
 // WriteText implements View.
@@ -114,7 +138,10 @@ func (v Host) WriteText(w io.Writer) {
 	}
 	Fact(w, "disk", BytesOf(f.DiskFree)+" free")
 	for _, s := range f.SetAside {
-		Fact(w, "set aside", fmt.Sprintf("%s, for volume %s of %s since %s", s.Path, s.Volume, s.Workload, Clock(s.Since)))
+		Fact(w, "set aside", fmt.Sprintf("%s, for volume %s of %s since %s%s", s.Path, s.Volume, s.Workload, Clock(s.Since), sizeOf(s)))
+	}
+	for _, d := range f.OldData {
+		Fact(w, "old data", d.Path+", of "+d.Workload)
 	}
 	Fact(w, "cpus", fmt.Sprintf("%d, load %.2f", f.CPUs, f.Load1))
 	Fact(w, "kernel", f.Engine.Kernel)

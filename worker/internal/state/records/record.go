@@ -40,6 +40,9 @@ type Record struct {
 	// AwayNotes are the container.AwayNotes of containers that Place no longer has.
 	AwayNotes []string `json:"away_notes,omitempty"`
 
+	// OldData are the volumes of a workload that is Gone. Those that still exist are of no use to it.
+	OldData []string `json:"old_data,omitempty"`
+
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`
 	// Cold is set while Migration is a cold move.
@@ -90,6 +93,7 @@ func (r Record) Alive() bool {
 // Left returns the record that remains when r's workload has left this host. A disarmed service stays disarmed.
 func (r Record) Left(epoch migration.Epoch) Record {
 	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone, AwayNotes: r.AllAwayNotes()}
+	left.OldData = slices.Concat(r.OldData, r.Spec.Carried())
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Service.IsUnit() || r.Service.Returns) { // else it was removed with its tree
 		left.Spec.Find, left.Service = r.Spec.Find, r.Service
 		if r.State != Gone {

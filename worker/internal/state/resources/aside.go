@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/internal/durable"
@@ -26,6 +27,8 @@ import (
 type Asides struct {
 	file string
 	mu   sync.Mutex // guards the file
+
+	sizes atomic.Pointer[map[workerapi.SetAside]measured] // set by Measure
 }
 
 // NewAsides returns the list that is kept in a worker's state directory.
