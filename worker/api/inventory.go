@@ -105,6 +105,9 @@ type Inventory struct {
 	Jobs     []string `json:"jobs_that_follow,omitempty" since:"9,needed"`
 	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
 	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
+	// Links are the other paths by which the tree reaches its volumes. Access says who can reach the volumes.
+	Links  []VolumeLink `json:"links_to_volumes,omitempty" since:"10,needed"`
+	Access VolumeAccess `json:"access,omitzero" since:"10"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty" since:"6"`

@@ -78,7 +78,7 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 // release's, becomes reason.RepairFailed, because views and plans act on some codes.
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
 	for _, p := range all[:min(len(all), maxProblems)] {
-		if !slices.Contains([]string{reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped}, p.Code) {
+		if !slices.Contains([]string{reason.VolumeMissing, reason.MountPending, reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped}, p.Code) {
 			p.Code = reason.RepairFailed
 		}
 		out = append(out, reason.Reason{Code: p.Code, Text: base.Short(p.Text), Since: p.Since, Command: base.Short(p.Command)})

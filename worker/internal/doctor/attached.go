@@ -17,15 +17,16 @@ type Attached interface {
 	AwaitJobs(ctx context.Context) bool
 }
 
-// inspectAttached adds a tree's start files and jobs to its inventory and findings.
-func (d Doctor) inspectAttached(ctx context.Context, tree *base.Tree, w workload.Status) error {
+// inspectAttached adds a tree's start files and jobs to its inventory and findings. It returns the paths of the
+// start files.
+func (d Doctor) inspectAttached(ctx context.Context, tree *base.Tree, w workload.Status) ([]string, error) {
 	if d.Attached == nil {
-		return nil
+		return nil, nil
 	}
 	found, paths, err := d.Attached.Inspect(ctx, w, &tree.Inv)
 	volumes.DropStaying(&tree.Findings, paths)
 	tree.Findings.List = append(tree.Findings.List, found...)
-	return err
+	return paths, err
 }
 
 // noteRunningJobs tells a tree which processes a move would wait for.

@@ -82,7 +82,8 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := files.MeasureRoot(ctx, tree, w); err != nil {
 		return errs.Wrap(err, "look at the root of service %s", w.Name)
 	}
-	if err := d.inspectAttached(ctx, tree, w); err != nil {
+	startFiles, err := d.inspectAttached(ctx, tree, w)
+	if err != nil {
 		return err
 	}
 	if err := services.InspectManager(ctx, tree, w, here, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
@@ -104,6 +105,9 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)
 	}
 	services.CheckNodeName(tree)
+	if err := volumes.RecordPaths(ctx, tree, startFiles, bindsOf(tree)); err != nil {
+		return err
+	}
 	processes.RecordAccounts(tree)
 	if tree.Container != nil {
 		in.asOnHost()
@@ -187,4 +191,15 @@ func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.services.CheckConfiguration(f, inv)
 	machine.CheckWorker(f, dst.machine.Caps)
 	return f.List
+}
+
+// bindsOf returns the host paths that a container has mounted.
+func bindsOf(tree *base.Tree) (paths []string) {
+	if tree.Container == nil {
+		return nil
+	}
+	for _, b := range tree.Container.Binds {
+		paths = append(paths, b.Host)
+	}
+	return paths
 }

@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
+	"drover/worker/internal/files/access"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/hooks/treestate"
@@ -27,6 +32,8 @@ type whole struct {
 	programs programs.Carrier
 	image    *storedImage // nil until it has been sent
 	setup    driver.Setup
+	links    []workerapi.VolumeLink
+	access   workerapi.VolumeAccess
 	askAgain time.Time
 }
 
@@ -62,11 +69,31 @@ func (c *capture) askManager(ctx context.Context) error {
 	if err := c.checkKind(); err != nil {
 		return err
 	}
+	if err := c.describePaths(ctx); err != nil {
+		return err
+	}
 	if c.Configuration != nil {
 		c.whole.setup.Configuration = c.Configuration(ctx)
 	}
 	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
 	return nil
+}
+
+// describePaths finds out by which links the tree reaches its volumes, and who else can reach them.
+func (c *capture) describePaths(ctx context.Context) (err error) {
+	r := c.Record
+	user := resources.VolumeUser{Spec: r.Spec, Pids: r.Pids(), Unit: r.Service.UnitName(), Owners: access.NewIDs()}
+	if saved := c.whole.setup.Container; saved != nil {
+		user.Binds = slices.Collect(maps.Values(managers.Binds(*saved)))
+	}
+	for _, dir := range r.Spec.Carried() {
+		var st unix.Stat_t
+		if unix.Stat(dir, &st) == nil { // to list all files would take too long for each point
+			user.Owners.Add(int(st.Uid), int(st.Gid))
+		}
+	}
+	c.whole.links, c.whole.access, err = user.Describe(ctx)
+	return err
 }
 
 // beforeDump returns the options for a dump of the tree, whose current record is r.
@@ -91,6 +118,10 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		return nil
 	}
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
+	m.Links, m.Access = c.whole.links, c.whole.access
+	if len(m.Links) > 0 {
+		m.Format = max(m.Format, linksFormat)
+	}
 	if m.Spec.Traits().FromImage {
 		err := c.sendImage(ctx, out)
 		m.Format, m.Image = max(m.Format, wholeFormat), c.whole.image

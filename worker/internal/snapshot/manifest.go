@@ -56,6 +56,9 @@ const routedFormat = 6
 // release would restore it without them.
 const queuesFormat = 7
 
+// linksFormat is that of a workload that reaches a volume through a symbolic link, which an older release would not make.
+const linksFormat = 8
+
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
 	Format      int                  `json:"format"` // 1, 2 with copies of files, or one of the constants
@@ -75,6 +78,9 @@ type Manifest struct {
 	Setup driver.Setup `json:"setup,omitzero"`
 	// Attached has its start files and jobs; see package workloads/attached. An older release restores it without them.
 	Attached json.RawMessage `json:"attached,omitempty"`
+	// Links are the other paths by which it reaches its volumes. Access says who could reach the volumes.
+	Links  []workerapi.VolumeLink `json:"links,omitempty"`
+	Access workerapi.VolumeAccess `json:"access,omitzero"`
 	// Programs are what it has mapped or open of its host's programs and libraries.
 	Programs []programs.Kept    `json:"programs,omitempty"`
 	Image    *storedImage       `json:"image,omitempty"` // of a container
@@ -258,7 +264,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > queuesFormat:
+	case err == nil && m.Format > linksFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():

@@ -46,9 +46,8 @@ func (x Restoration) claim(ctx context.Context, r *records.Record) error {
 	return nil
 }
 
-// BringFiles puts the files of a checkpoint in place. Directories that hold the same files already are left as they
-// are.
-func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
+// bringCopies puts the checkpoint's copies of directories in place.
+func (x Restoration) bringCopies(ctx context.Context, r *records.Record, u *resources.Undo) error {
 	if len(x.Manifest.Copies) == 0 {
 		return nil
 	}
@@ -73,6 +72,11 @@ func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resou
 	}
 	for i := range planned {
 		f := &planned[i]
+		if !f.Inner {
+			if err := resources.MakeParents(&r.Place, f.Host, x.Manifest.Access); err != nil {
+				return err
+			}
+		}
 		if err := x.Host.ReceiveVolume(r.Spec.Name, &r.Place, &f.Volume, save); err != nil {
 			return err
 		}
@@ -271,6 +275,9 @@ func rescueFiles(h *resources.Host, r records.Record) error {
 // dead. It may be repeated.
 func TakeFilesBack(h *resources.Host, r records.Record) (all error) {
 	for _, f := range slices.Backward(r.Restoring.Files) {
+		if !r.Restoring.Before.Listed() { // else its earlier files need them
+			all = errors.Join(all, resources.LinksOn(h).TakeBack(resources.LinksTo(f.Host)))
+		}
 		all = errors.Join(all, f.PutBack())
 	}
 	r.Place.Made = slices.DeleteFunc(slices.Clone(r.Place.Made), func(dir string) bool {

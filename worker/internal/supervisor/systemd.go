@@ -111,7 +111,11 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if err != nil {
 		return err
 	}
-	if dropped || written || u.stale || !slices.Contains(u.dropIns, path) {
+	unchecked, err := removeDataChecks(unit)
+	if err != nil {
+		return err
+	}
+	if dropped || written || unchecked || u.stale || !slices.Contains(u.dropIns, path) {
 		if err := reload(ctx, c); err != nil {
 			return err
 		}
@@ -315,6 +319,7 @@ func inspectUnit(ctx context.Context, c *dbus.Conn, name string) (u unit, err er
 	u.triggers, _ = general["TriggeredBy"].([]string)
 	u.source, _ = general["SourcePath"].(string)
 	u.requires, _ = general["Requires"].([]string)
+	u.requires = slices.DeleteFunc(u.requires, isDataCheck)
 	u.bound, _ = general["BindsTo"].([]string)
 	u.envFiles, u.variables = envFilesOf(service), variableFilesOf(service)
 	u.off = general["UnitFileState"] == "disabled"

@@ -78,6 +78,7 @@ func (u Units) Describe(ctx context.Context, name string) (d Definition, err err
 	}
 	d.File, _ = general["FragmentPath"].(string)
 	d.TriggeredBy, d.Requires, d.Wants = list("TriggeredBy"), list("Requires", "Requisite", "BindsTo", "PartOf"), list("Wants", "After")
+	d.Requires = slices.DeleteFunc(d.Requires, isDataCheck) // each host makes its own
 	d.Active, d.Enabled = general["ActiveState"] == "active", general["UnitFileState"] == "enabled"
 	if started := list("Triggers"); len(started) > 0 {
 		d.Starts = started[0]

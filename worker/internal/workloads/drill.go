@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -18,8 +19,10 @@ import (
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
 	"drover/worker/internal/driver/drill"
+	"drover/worker/internal/files/links"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
 )
 
@@ -64,6 +67,10 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if report.FilesOnly = m.Contents.FilesOnly != ""; report.FilesOnly { // a copy could not be kept apart from this host
 			return errs.New(errs.Refused, "its point is intact, but no copy was started, because the point has only files: %s", m.Contents.FilesOnly)
 		}
+		if err := checkRecovery(m); err != nil {
+			return err
+		}
+		own.here.DrillLinks = links.Lacking(m.Links, m.Spec)
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		ownNetwork := m.Spec.HasOwnNetwork()
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
@@ -98,6 +105,21 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	}
 	report.Answered = time.Since(report.Began)
 	return report, nil
+}
+
+// checkRecovery fails if a recovery on this host would be refused for the places of its volumes, which a drill does not use.
+func checkRecovery(m *snapshot.Manifest) error {
+	for _, dir := range m.Spec.Carried() {
+		if err := fstab.Check(dir); err != nil {
+			return err
+		}
+	}
+	for _, l := range links.Lacking(m.Links, m.Spec) {
+		if err := links.Check(l, m.Spec); err != nil {
+			return err
+		}
+	}
+	return resources.CheckAccess(m.Spec, m.Access, func(string) bool { return false })
 }
 
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.

@@ -104,6 +104,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
 		h.here.Go(h.services.Guard)
+		h.here.Go(h.services.GuardData)
 		h.here.Go(h.here.Asides.Measure)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })

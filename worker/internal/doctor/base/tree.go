@@ -13,6 +13,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
+	"drover/worker/internal/files/access"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/tree/sandbox"
 )
@@ -45,10 +46,11 @@ type Tree struct {
 	// CanInject is true if a restore on this architecture can make the tree's processes issue system calls.
 	CanInject bool
 
-	Inv         workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
-	Findings    Findings
-	Suspects    Suspects
-	VolumeNames int // how many entries the volumes have that a move copies
+	Inv          workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
+	Findings     Findings
+	Suspects     Suspects
+	VolumeNames  int        // how many entries the volumes have that a move copies
+	VolumeOwners access.IDs // of those entries
 
 	tables       map[string]mounts.Table // the cache of MountsOf, by mount namespace
 	unrestorable []Owner                 // recorded by NeedsInjection

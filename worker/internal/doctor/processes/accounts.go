@@ -15,6 +15,7 @@ import (
 	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/access"
 )
 
 // account is a line of /etc/passwd or /etc/group.
@@ -76,20 +77,60 @@ func RecordAccounts(tree *base.Tree) {
 	tree.Inv.Accounts = workerapi.Accounts{Users: here.users.names(uids), Groups: here.groups.names(gids)}
 }
 
-// CheckAccounts compares the tree's users and groups by name with this host's. Processes and files keep their numbers.
-// It refuses a service whose user differs: systemd would start it next under a number that does not own its files.
+// CheckAccounts compares the tree's users and groups by name with this host's. Processes and files keep their numbers. So
+// it refuses a number that is another account's here, who would get the service's files. It also refuses an account that
+// the next start would look up by its name, and not find or find with a number that does not own the files.
 func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasUnit bool) {
-	for _, d := range dst.accounts.users.differences("user", inv.Host, inv.Accounts.Users) {
-		if hasUnit && len(inv.Spec.Volumes) > 0 && d.renumbered {
-			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, inv.Unit)
-		} else {
-			f.Warn("users", d.advice(f, inv), "%s: the service and its files keep the number", d.detail)
+	byName := hasUnit || strings.Trim(inv.Spec.User, "0123456789:") != ""
+	users, groups := dst.accounts.users, dst.accounts.groups
+	for _, d := range slices.Concat(users.differences("user", inv.Host, inv.Accounts.Users), groups.differences("group", inv.Host, inv.Accounts.Groups)) {
+		switch {
+		case d.taken:
+			f.Refuse("users", d.fix+"; `drover prepare "+f.Host+"` prints the commands", "%s, who would get the service's files", d.detail)
+		case byName && d.renumbered && len(inv.Spec.Volumes) > 0:
+			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, cmp.Or(inv.Unit, inv.Workload))
+		case byName && !d.renumbered:
+			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s: its next start here may need that name", d.detail)
+			f.List[len(f.List)-1].InPoints = true // a recovery needs only the number
+		case d.renumbered:
+			f.Warn("users", d.fix, "%s: the service and its files keep the number", d.detail)
+		default:
+			f.Warn("users", f.PrepareOr(inv, d.fix), "%s: the service and its files keep the number", d.detail)
 		}
 	}
-	for _, d := range dst.accounts.groups.differences("group", inv.Host, inv.Accounts.Groups) {
-		f.Warn("users", d.advice(f, inv), "%s: the service and its files keep the number", d.detail)
+	dst.checkOtherOwners(f, inv)
+}
+
+// checkOtherOwners refuses the further numbers that are another account's here: those of the volumes' files, and those of
+// processes whose user has no name on the source.
+func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory) {
+	if inv.Spec.Traits().OwnRoot {
+		return
+	}
+	others := func(all, checked map[int]string) map[int]string {
+		all = maps.Clone(all)
+		maps.DeleteFunc(all, func(id int, _ string) bool { return checked[id] != "" })
+		return all
+	}
+	for _, d := range slices.Concat(
+		dst.accounts.users.differences("user", inv.Host, others(inv.Access.Owners.Users, inv.Accounts.Users)),
+		dst.accounts.groups.differences("group", inv.Host, others(inv.Access.Owners.Groups, inv.Accounts.Groups)),
+	) {
+		if d.taken {
+			f.Refuse("users", "give those files to another account on "+inv.Host+"; or, here, "+d.fix, "%s, who would get its files in the volumes", d.detail)
+		}
+	}
+	for _, a := range dst.accounts.users {
+		runsAs := slices.ContainsFunc(inv.Processes, func(p workerapi.Process) bool { return p.UID == a.id })
+		if runsAs && !isCommon(a.id) && inv.Accounts.Users[a.id] == "" {
+			f.Refuse("users", fmt.Sprintf("if that is meant, run `useradd -r -u %d %s` on %s; else give %[2]s another number here", a.id, a.name, inv.Host),
+				"the service runs as user %d, who has no name on %s, and is %s here, who would get its files", a.id, inv.Host, a.name)
+		}
 	}
 }
+
+// isCommon reports whether a number means the same on all hosts, whatever its name.
+func isCommon(id int) bool { return id == 0 || id == access.Nobody }
 
 // MissingUsers returns the names of the tree's users that this host does not have.
 func (dst *Target) MissingUsers(inv workerapi.Inventory) []string {
@@ -105,19 +146,12 @@ type difference struct {
 	taken       bool // another account has the number here
 }
 
-func (d difference) advice(f *base.Findings, inv workerapi.Inventory) string {
-	if d.renumbered || d.taken {
-		return d.fix
-	}
-	return f.PrepareOr(inv, d.fix)
-}
-
 // differences compares the names that a source has with these accounts. kind is "user" or "group".
 func (all accounts) differences(kind, source string, names map[int]string) (found []difference) {
 	for _, id := range slices.Sorted(maps.Keys(names)) {
 		name := names[id]
 		named := slices.IndexFunc(all, func(a account) bool { return a.name == name })
-		if named >= 0 && all[named].id == id {
+		if named >= 0 && all[named].id == id || isCommon(id) {
 			continue
 		}
 		d := difference{
@@ -126,7 +160,7 @@ func (all accounts) differences(kind, source string, names map[int]string) (foun
 		}
 		if d.renumbered = named >= 0; d.renumbered {
 			d.detail = fmt.Sprintf("%s %s is %d on %s and %d here", kind, name, id, source, all[named].id)
-			d.fix = fmt.Sprintf("`%smod -%c %d %s`, and chown what %d owns here", kind, kind[0], id, name, all[named].id)
+			d.fix = fmt.Sprintf("`%smod -%c %d %s`, and chown what %d owns here, except the files of containers", kind, kind[0], id, name, all[named].id)
 		}
 		if i := slices.IndexFunc(all, func(a account) bool { return a.id == id }); i >= 0 {
 			d.taken = true

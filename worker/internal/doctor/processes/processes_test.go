@@ -59,7 +59,9 @@ func TestAUserWithAnotherNumberIsAFinding(t *testing.T) {
 	for _, c := range []struct{ passwd, unit, want string }{
 		{"other:x:112:1\npostgres:x:112:1", "", ""},
 		{"postgres:x:115:1", "", "GO warning: " + is + "115 here"},
-		{"sshd:x:112:1", "", "GO warning: " + is + "unknown here, where 112 is sshd"},
+		{"sshd:x:112:1", "", "NO-GO: " + is + "unknown here, where 112 is sshd"},
+		{"", "", "GO warning: " + is + "unknown here"},
+		{"", "/system.slice/db.service", "NO-GO: " + is + "unknown here"},
 		{"postgres:x:115:1", "/system.slice/db.service", "NO-GO: " + is + "115 here"},
 	} {
 		inv := workerapi.Inventory{Host: "alpha", Accounts: workerapi.Accounts{Users: map[int]string{112: "postgres"}}}
@@ -68,6 +70,21 @@ func TestAUserWithAnotherNumberIsAFinding(t *testing.T) {
 		var f base.Findings
 		p.CheckAccounts(&f, inv, c.unit != "")
 		expectOne(t, f, c.want)
+	}
+}
+
+func TestNoNumberOfAServiceMayBeAnothersOnItsTarget(t *testing.T) {
+	p := Target{accounts: hostAccounts{users: parseAccounts("ann:x:1500:1\nnobody:x:65534:1"), groups: parseAccounts("staff:x:50:\nnobody:x:65534:")}}
+	type names = map[int]string
+	for want, inv := range map[string]workerapi.Inventory{
+		"NO-GO: group pay is 50":               {Accounts: workerapi.Accounts{Groups: names{50: "pay"}}},
+		"NO-GO: user pay is 1500":              {Access: workerapi.VolumeAccess{Owners: workerapi.Accounts{Users: names{1500: "pay", 7: "lp"}}}},
+		"NO-GO: the service runs as user 1500": {Processes: []workerapi.Process{{UID: 1500}, {UID: 1500}}},
+		"":                                     {Accounts: workerapi.Accounts{Groups: names{65534: "nogroup"}}},
+	} {
+		var f base.Findings
+		p.CheckAccounts(&f, inv, false)
+		expectOne(t, f, want)
 	}
 }
 

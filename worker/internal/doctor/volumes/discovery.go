@@ -115,6 +115,9 @@ func findVolumes(
 		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
 		t.PidFile = mounts.Resolve(watch.PidFile) // older units have it in /var/run
 	}
+	if !allow.readers { // a point goes on despite an open decision, so it need not walk them
+		t.Named = namedInPlace(w.Spec)
+	}
 	if !tree.Inv.OwnPidNS {
 		t.Pids = tree.Pids()
 	}
@@ -128,6 +131,16 @@ func findVolumes(
 			return obstacles(ctx, dirs, foreignTo(tree, w), w, here, host, allow)
 		},
 	})
+}
+
+// namedInPlace returns the named volumes that move, and in which a link means the same to the tree as to its host.
+func namedInPlace(s workload.Spec) (dirs []string) {
+	for _, v := range s.Volumes {
+		if !v.Found && !v.Shared && v.Host == v.Inside {
+			dirs = append(dirs, mounts.Resolve(v.Host))
+		}
+	}
+	return dirs
 }
 
 // Holdings lists the clues from which discovery works: the files that the tree writes outside its volumes, and its

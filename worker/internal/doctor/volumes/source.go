@@ -14,6 +14,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/access"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/tree/cgroup"
@@ -22,7 +23,8 @@ import (
 
 // Weigh records in the inventory how many bytes a move copies for each volume, and in total.
 func Weigh(ctx context.Context, tree *base.Tree) (err error) {
-	if tree.Inv.Weights, tree.VolumeNames, err = weigh(ctx, tree.Spec); err != nil {
+	tree.VolumeOwners = access.NewIDs()
+	if tree.Inv.Weights, tree.VolumeNames, err = weigh(ctx, tree.Spec, tree.VolumeOwners); err != nil {
 		return err
 	}
 	for _, bytes := range tree.Inv.Weights {
@@ -90,8 +92,9 @@ func checkSingleFiles(tree *base.Tree, f *base.Findings) {
 	}
 }
 
-// weigh returns the bytes to copy for each volume, by directory. Holes do not count, and hard links count once.
-func weigh(ctx context.Context, spec workload.Spec) (weights map[string]int64, names int, _ error) {
+// weigh returns the bytes to copy for each volume, by directory. Holes do not count, and hard links count once. It adds
+// the owners of all files to owners.
+func weigh(ctx context.Context, spec workload.Spec, owners access.IDs) (weights map[string]int64, names int, _ error) {
 	weights = map[string]int64{}
 	for _, v := range spec.Volumes {
 		if v.Shared || volumes.IsInner(v, spec.Volumes) {
@@ -104,10 +107,11 @@ func weigh(ctx context.Context, spec workload.Spec) (weights map[string]int64, n
 			}
 			names++
 			var st unix.Stat_t
-			if err != nil || !d.Type().IsRegular() || unix.Lstat(path, &st) != nil {
+			if err != nil || unix.Lstat(path, &st) != nil {
 				return nil //nolint:nilerr // what cannot be read now is found when it is carried
 			}
-			if counted[base.Inode{Dev: st.Dev, Ino: st.Ino}] {
+			owners.Add(int(st.Uid), int(st.Gid))
+			if !d.Type().IsRegular() || counted[base.Inode{Dev: st.Dev, Ino: st.Ino}] {
 				return nil
 			}
 			if st.Nlink > 1 {

@@ -17,6 +17,7 @@ import (
 type Target struct {
 	volumes []volumeFacts // for each volume whose files are copied
 	found   []foundFacts  // further facts for the volumes that drover has discovered
+	paths   pathFacts
 }
 
 // CheckDisks checks for free space on each file system that will hold volumes.
@@ -26,6 +27,7 @@ func (dst *Target) CheckDisks(f *base.Findings, inv workerapi.Inventory) {
 
 // Check reports what is in the way of the volumes on this host.
 func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
+	checkPaths(f, dst.paths)
 	checkTargetVolumes(f, inv, dst.volumes)
 	checkFoundHere(f, inv, dst.found)
 }
@@ -46,6 +48,9 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload
 		return dst, err
 	}
 	if err := dst.inspectFound(ctx, inv); err != nil {
+		return dst, err
+	}
+	if dst.paths, err = inspectPaths(ctx, inv, here); err != nil {
 		return dst, err
 	}
 	return dst, measureVolumes(ctx, dst.volumes)

@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/access"
 )
 
 func TestWhatSharesAVolumesDirectoryIsSaid(t *testing.T) {
@@ -91,7 +92,7 @@ func TestHolesAndFurtherNamesWeighNothing(t *testing.T) {
 		os.Truncate(path("hole"), 1<<40)); err != nil {
 		t.Fatal(err)
 	}
-	weights, _, err := weigh(t.Context(), workload.Spec{Volumes: []workload.Volume{{Host: dir, Inside: "/data"}, {Host: t.TempDir(), Inside: "/shared", Shared: true}}})
+	weights, _, err := weigh(t.Context(), workload.Spec{Volumes: []workload.Volume{{Host: dir, Inside: "/data"}, {Host: t.TempDir(), Inside: "/shared", Shared: true}}}, access.NewIDs())
 	if err != nil || len(weights) != 1 || weights[dir] != 1<<20 {
 		t.Errorf("got %v, %v; want 1 MiB", weights, err)
 	}

@@ -18,9 +18,11 @@ import (
 	"drover/engine"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
+	"drover/worker/internal/files/links"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/records"
@@ -46,7 +48,8 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set
 		if err != nil {
 			return err
 		}
-		w := world{root: root, layers: layers, sunk: map[string]bool{}}
+		w := world{root: root, layers: layers, links: h.DrillLinks, sunk: map[string]bool{}}
+		w.err = links.WriteInto(root, "/", w.links)
 		for _, path := range []string{"/proc", "/sys", "/dev"} {
 			w.bind(path, path)
 		}
@@ -102,8 +105,9 @@ func outerFirst(all []volumes.Volume) []volumes.Volume {
 // world is a root that is being put together. After an error its methods do nothing.
 type world struct {
 	root, layers string
-	made         int             // entries in layers
-	sunk         map[string]bool // the log sockets that sink has replaced
+	links        []workerapi.VolumeLink // that the host lacks
+	made         int                    // entries in layers
+	sunk         map[string]bool        // the log sockets that sink has replaced
 	err          error
 }
 
@@ -120,6 +124,7 @@ func (w *world) cover(path string) {
 	}
 	var at string
 	if at, w.err = resources.Layer(path, w.spare()); w.err == nil {
+		w.err = links.WriteInto(at, path, w.links)
 		w.bind(at, path)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
 )
 
 // check adds to Doubts each directory that other programs use or that holds other users' files, and each directory that
@@ -68,6 +69,31 @@ func (s *search) checkContent(ctx context.Context, dir string) error {
 		}
 		if cluster, ok := strings.CutSuffix(file, "/"+clusterMark); ok && cluster != dir {
 			s.doubt(dir, "it holds "+cluster+", a cluster of PostgreSQL")
+		}
+		return ctx.Err()
+	})
+}
+
+// programPlaces have a host's programs, settings and sockets. A link to those is no sign of data.
+var programPlaces = []string{"/dev", "/etc", "/nix", "/proc", "/run", "/snap", "/sys", "/usr"}
+
+// noteLinkedData adds to Left the directories that links in a named volume lead to, if the tree may keep data there.
+func (s *search) noteLinkedData(ctx context.Context, volume string) error {
+	return filepath.WalkDir(s.Root+volume, func(at string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return nil //nolint:nilerr // what cannot be read now is found when it is carried
+		}
+		if d.IsDir() && volumes.Own(d.Name()) {
+			return fs.SkipDir
+		}
+		file := strings.TrimPrefix(at, s.Root)
+		to := s.leadsOut(file, d)
+		if to == "" || below(programPlaces, to) || below(s.Named, to) || within(s.Left, to) || within(s.Doubts, to) {
+			return ctx.Err()
+		}
+		isProgram := mounts.Below("/opt", to) && !s.isFileOfUser(to)
+		if s.mayWrite(to) && !isProgram {
+			s.Left = append(s.Left, Dir{to, file + " leads there"})
 		}
 		return ctx.Err()
 	})

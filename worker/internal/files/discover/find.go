@@ -28,6 +28,7 @@ type Tree struct {
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
+	Named    []string // volumes that the operator has named, and whose links are to be checked
 	Earlier  []string // discovered for earlier checkpoints and restore points
 	Pids     []int    // of its processes, if they are the host's
 	PidFile  string   // that its unit names
@@ -100,6 +101,11 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 			s.Left = append(s.Left, Dir{cwd, "it works there, but has no file there open for writing"})
 		}
 	}
+	for _, dir := range s.Named {
+		if err := s.noteLinkedData(ctx, dir); err != nil {
+			return Result{}, fmt.Errorf("look through %s: %w", dir, err)
+		}
+	}
 	s.Left = slices.DeleteFunc(s.Left, func(d Dir) bool { return within(s.Taken, d.Path) })
 	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
 	return s.Result, nil
@@ -123,10 +129,19 @@ func (s *search) addState() {
 	for _, cwd := range s.Cwds {
 		dir := workload.ProgramDir(cwd)
 		isState := path.Dir(dir) == "/var/lib" && isNamedAfter(dir, s.Programs) && !s.holdsCluster(cwd)
-		if isState || s.clusterOf(cwd) == cwd && slices.Contains(s.Programs, "postgres") {
+		if isState || s.isLinkedState(cwd) || s.clusterOf(cwd) == cwd && slices.Contains(s.Programs, "postgres") {
 			s.addAround(cwd, "it works there")
 		}
 	}
+}
+
+// isLinkedState reports whether /var/lib/NAME of one of the tree's programs is a link to dir.
+func (s *search) isLinkedState(dir string) bool {
+	return !s.holdsCluster(dir) && slices.ContainsFunc(NamesOf(s.Programs), func(name string) bool {
+		link := path.Join("/var/lib", name)
+		to, err := filepath.EvalSymlinks(s.Root + link)
+		return err == nil && link != dir && to == s.Root+dir
+	})
 }
 
 // addVisited adds the directories that the tree's programs are known to use, unless other programs may use them too.

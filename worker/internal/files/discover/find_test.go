@@ -40,7 +40,7 @@ func rootWith(t *testing.T, files string, owners map[string]int) string {
 type findCase struct {
 	name, files                                       string
 	program, writes, cwd, args, sockets, unit, volume string
-	kept, busy, remote                                string
+	kept, named, busy, remote                         string
 	taken, doubts, left                               string
 	refused                                           bool
 }
@@ -53,6 +53,7 @@ const (
 
 var findCases = []findCase{
 	{name: "a program's name alone takes nothing", files: "/var/lib/redis/dump /srv/job/", program: "redis-server", cwd: "/srv/job"},
+	{name: "its directory behind a link", files: "/srv/redis/dump /var/lib/redis>/srv/redis", program: "redis-server", cwd: "/srv/redis", taken: "/srv/redis"},
 	{name: "a socket alone takes nothing", files: clusters, program: "postgres", sockets: "/run/postgresql/s"},
 	{name: "no general directory is taken", files: "/srv/x /tmp/x /home/u/x /etc/a/x", writes: "/srv/x /tmp/x /home/u/x /etc/a/x"},
 	{name: "a single log and a lock", files: "/var/log/x.1 /var/lib/x/ /run/lock/y", writes: "/var/log/x.1 /run/lock/y", taken: "/run/lock/y /var/log/x"},
@@ -77,6 +78,9 @@ var findCases = []findCase{
 	{name: "what other hosts see stays", files: "/srv/q/db", writes: "/srv/q/db", remote: "/srv"},
 	{name: "what is set aside does not count", files: "/srv/q/db /srv/q/.drover-set-aside/x@33", writes: "/srv/q/db", taken: "/srv/q"},
 	{name: "a link into a volume", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, volume: "/wal", taken: mainCluster},
+	{name: "a link out of a named volume", files: "/ts/@70 /data/q/t>/ts /data/q/u>/ts", named: "/data/q", left: "/ts"},
+	{name: "its links to another volume, to programs and to what it only reads", named: "/data/q /wal",
+		files: "/wal/@70 /data/q/w>/wal /usr/share/js/a@70 /data/q/j>/usr/share/js /maps/a /data/q/m>/maps"},
 
 	{name: "a link out of a database", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, doubts: "/wal", refused: true},
 	{name: "a link that is new since the last move", files: "/ts/ /srv/q/t>/ts", kept: "/srv/q", doubts: "/ts", refused: true},
@@ -100,7 +104,8 @@ func TestAllOfATreesDirectoriesAreFoundOrNone(t *testing.T) {
 			owners := map[string]int{}
 			r, err := Find(t.Context(), Tree{
 				Programs: list(c.program), Users: []int{70}, Writes: list(c.writes), Filled: list(c.writes), Sockets: list(c.sockets),
-				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept), Kept: list(c.kept),
+				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept + " " + c.named), Kept: list(c.kept),
+				Named: list(c.named),
 			}, Host{
 				Root:  rootWith(t, c.files, owners),
 				Owner: func(file string) int { return owners[file] },

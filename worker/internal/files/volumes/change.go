@@ -98,6 +98,23 @@ func MakeAll(path string, mode uint32, note func(path string)) error {
 	return nil
 }
 
+// OpenMade opens a directory that MakeAll has just made with mode 0700. It fails if somebody has replaced it.
+func OpenMade(path string) (*os.File, error) {
+	d, err := openDir(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := d.Stat()
+	if err == nil {
+		err = owned.Check(path, info)
+	}
+	if err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
 // Give changes a directory's owner.
 func Give(path string, uid, gid int) error {
 	d, err := openDir(path)

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/linux/owned"
 	"drover/internal/model/workload"
 )
@@ -80,7 +82,7 @@ func (v *Volume) beside(kind string) string {
 // IncomingFile is Incoming for a single file.
 func IncomingFile(v workload.Volume) (Volume, error) {
 	out := Volume{Volume: v, Brought: true, File: true}
-	if err := errors.Join(MayReplace(v.Host), owned.Reachable(out.directory())); err != nil {
+	if err := cmp.Or(MayReplace(v.Host), fstab.Check(v.Host), owned.Reachable(out.directory())); err != nil {
 		return out, errs.Wrap(err, "volume %s", v.Host)
 	}
 	if info, err := os.Lstat(v.Host); err == nil && info.IsDir() {

@@ -17,8 +17,8 @@ var hostsOwn = []string{
 
 // MayReplace refuses a volume that would set aside files which a host cannot do without.
 func MayReplace(path string) error {
-	path = mounts.Resolve(path)
-	i := slices.IndexFunc(hostsOwn, func(own string) bool { return mounts.Below(own, path) || mounts.Below(path, own) })
+	real := mounts.Resolve(path)
+	i := slices.IndexFunc(hostsOwn, func(own string) bool { return Nested(own, path) || Nested(own, real) })
 	if i < 0 {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/linux/owned"
 	"drover/internal/model/workload"
 	"drover/worker/internal/host/mounts"
@@ -37,6 +39,8 @@ type Volume struct {
 	Inner bool `json:"inner,omitempty"`
 	// Dir identifies the directory that was created for the workload.
 	Dir Identity `json:"dir,omitzero"`
+	// Data identifies the directory that had the files when the tree came or started; see data.go.
+	Data Identity `json:"data,omitzero"`
 	// On is the mount point of the file system that had the directory when the tree came, "" for one in memory.
 	On string `json:"on,omitempty"`
 	Earlier
@@ -48,7 +52,7 @@ const asideName = ".drover-set-aside"
 // Incoming plans a volume whose files come with a migration. It changes nothing. all are the workload's volumes.
 func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	out := Volume{Volume: v, Brought: true, Inner: IsInner(v, all)}
-	if err := errors.Join(MayReplace(v.Host), owned.Reachable(filepath.Dir(v.Host))); err != nil {
+	if err := cmp.Or(MayReplace(v.Host), fstab.Check(v.Host), owned.Reachable(filepath.Dir(v.Host))); err != nil {
 		return out, errs.Wrap(err, "volume %s", v.Host)
 	}
 	if !there(v.Host) {

@@ -190,7 +190,7 @@ func (h *Host) cleanUp(left []departure) (all error) {
 		for _, d := range left {
 			for _, v := range d.Place.Volumes {
 				if v.Brought == brought {
-					all = errors.Join(all, leaveVolume(d.Place, v, leaving))
+					all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), leaveVolume(d.Place, v, leaving))
 				}
 			}
 		}

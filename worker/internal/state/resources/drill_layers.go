@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/workload"
+	"drover/worker/internal/files/links"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/keeper"
 )
@@ -42,8 +43,14 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 			return errs.New(errs.Failed, "over its root: %w", err)
 		}
 		h.DrillFiles.WriteInto(root)
+		if err := links.WriteInto(root, "/", h.DrillLinks); err != nil {
+			return err
+		}
 		for i, path := range paths {
 			at, err := Layer(path, filepath.Join(dir, strconv.Itoa(i)))
+			if err == nil {
+				err = links.WriteInto(at, path, h.DrillLinks)
+			}
 			if err != nil {
 				return errs.New(errs.Failed, "over %s: %w", path, err)
 			}

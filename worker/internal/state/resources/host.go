@@ -55,6 +55,8 @@ type Host struct {
 	DrillLog string
 	// DrillFiles are the start files that a drill's copy sees in place of this host's.
 	DrillFiles startfiles.Set
+	// DrillLinks are the links to volumes that a drill's copy sees in place of this host's files.
+	DrillLinks []workerapi.VolumeLink
 	// DrillPidTaken says that a drill's restore has failed because a pid was taken after its keeper had started.
 	DrillPidTaken atomic.Bool
 
@@ -73,6 +75,7 @@ type Host struct {
 
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
 	udpBuffers sync.Map   // a *grownBuffers for each workload whose UDP buffers are enlarged
+	linking    sync.Mutex // guards the list of links to volumes
 	departures sync.Mutex // guards the list of set members that have left their common volumes
 }
 

@@ -67,6 +67,7 @@ func (h *Host) Make(ctx context.Context, s workload.Spec, p *records.Place, fenc
 	if err := makeVolumes(p, s); err != nil {
 		return nil, err
 	}
+	NoteData(p)
 	if err := own(); err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 		all = errors.Join(all, h.leaveCommonVolumes(s, p))
 	}
 	if fate == DropOutput {
-		all = errors.Join(all, h.Asides.remove(h.Store.Output(s.Name)))
+		all = errors.Join(all, h.Asides.remove(h.Store.Output(s.Name)), LinksOn(h).Keep(s))
 	}
 	if fate != KeepFiles {
 		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.Asides.Prune())

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fstab"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
@@ -32,6 +33,10 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		if i := slices.IndexFunc(before.Volumes, func(b volumes.Volume) bool { return b.Host == v.Host }); i >= 0 {
 			vol = before.Volumes[i]
 			vol.Volume = v
+		} else if s.Traits().Sandboxed || incoming { // an adopted tree already runs on what is there
+			if err := fstab.Check(v.Host); err != nil {
+				return nil, errs.Wrap(err, "volume %s", v.Host)
+			}
 		}
 		var err error
 		if incoming {
@@ -42,7 +47,7 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		if err != nil {
 			return nil, err
 		}
-		if m, ok := table.At(v.Host); ok && m.FSType != "tmpfs" {
+		if m, ok := table.At(mounts.Resolve(v.Host)); ok && m.FSType != "tmpfs" && vol.IsDataInPlace() {
 			vol.On = m.Mountpoint
 		}
 		all = append(all, vol)
@@ -194,7 +199,7 @@ func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
 			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
 			continue
 		}
-		all = errors.Join(all, leaveVolume(p, v, p.Volumes))
+		all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), leaveVolume(p, v, p.Volumes))
 	}
 	return all
 }
@@ -264,15 +269,15 @@ func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error)
 	return planVolumes(s, false, before)
 }
 
-// HasData fails if a volume of r's last tree is gone, or is empty and on another mount than before. The volume's file
-// system may not be mounted yet, and the next tree would start without its data.
+// HasData is CheckData for a tree whose volumes drover mounts. Those include shared ones and single files, which have no
+// recorded identity: it fails if one is gone, or is empty and on another mount than before.
 func HasData(r records.Record) error {
 	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
 	for _, v := range r.Place.Volumes {
-		now, _ := table.At(v.Host)
+		now, _ := table.At(mounts.Resolve(v.Host))
 		if now == nil || now.FSType == "tmpfs" || v.Found && v.On == "" || !slices.ContainsFunc(r.Spec.Volumes, func(s workload.Volume) bool { return s.Host == v.Host }) {
 			continue
 		}
@@ -282,7 +287,7 @@ func HasData(r records.Record) error {
 				WithNext("mount it; to start without its files, make that directory with a file in it")
 		}
 	}
-	return nil
+	return CheckData(r)
 }
 
 func isEmpty(dir string) bool {
@@ -301,8 +306,9 @@ func RenewVolumes(r *records.Record) {
 	r.Place.Volumes = slices.Clone(r.Place.Volumes)
 	for i, v := range r.Place.Volumes {
 		if !v.Dir.IsZero() && v.Replaced() {
-			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume, File: v.File}
+			v = volumes.Volume{Volume: v.Volume, File: v.File, Data: v.DataIdentity(), On: v.On}
 		}
+		r.Place.Volumes[i] = renewData(r.Spec, v)
 	}
 	gone := func(v workload.Volume) bool {
 		return v.Found && !slices.ContainsFunc(volumes.Members(v.Host), files.Exists)

@@ -56,6 +56,9 @@ func (fo *Follower) Forget(ctx context.Context, e *registry.Entry, r records.Rec
 	if err := fo.Destroy(ctx, r, fate); err != nil {
 		return errs.New(errs.KindOf(err), "forget service %s: %w", e.Name, err)
 	}
+	if err := r.Service.SetDataCheck(ctx, e.Name, nil); err != nil {
+		return err
+	}
 	r.Service.Departs()
 	err := fo.Here.Store.Put(r.Left(r.Epoch))
 	fo.Supervise(e)

@@ -185,6 +185,9 @@ func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err
 	if w.follower.Services.StartsLater(ctx, r) {
 		return true, nil
 	}
+	if err := resources.CheckData(r); err != nil {
+		return false, err
+	}
 	if r.ProjectName() == "" {
 		return false, r.Service.Start(ctx)
 	}

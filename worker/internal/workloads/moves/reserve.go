@@ -116,6 +116,10 @@ func (mv *Mover) reserve(
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
+	lacking, err := resources.LinksOn(mv.Here).Check(ctx, r.Spec, inv.Links)
+	if err != nil {
+		return nil, err
+	}
 	if !inv.Cold {
 		restores.PlanPids(mv.Log, &r, inv.HostPids())
 	} else if err := expectCold(&r, inv); err != nil {
@@ -136,7 +140,13 @@ func (mv *Mover) reserve(
 			return nil, err
 		}
 	}
+	if err := resources.MakeVolumeParents(&r.Place, inv.Access); err != nil {
+		return nil, err
+	}
 	if err := mv.Here.ReceiveCommonVolumes(ctx, &r, func() error { return mv.Here.Store.Put(r) }); err != nil {
+		return nil, err
+	}
+	if _, err := resources.LinksOn(mv.Here).Make(&r, lacking, inv.Access); err != nil {
 		return nil, err
 	}
 	if err := mv.Here.Store.Put(r); err != nil { // record drover's directories before filling them

@@ -2,11 +2,13 @@ package orders
 
 import (
 	"context"
+	"errors"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/resources"
 )
 
 // Release stops managing a workload, and leaves its tree running and its files in place. The host keeps the address,
@@ -46,6 +48,9 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 		}
 		if r = e.Record(); r.Alive() && r.Service.Disarmed && drivers.For(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
 			return errs.New(errs.Conflict, "the container of service %s has just ended", name).WithNext("repeat the command")
+		}
+		if err := errors.Join(r.Service.SetDataCheck(ctx, name, nil), resources.LinksOn(ex.Here).Keep(r.Spec)); err != nil {
+			return err
 		}
 		if r.Spec.Network != "" {
 			if err := ex.Here.Disconnect(ctx, r.Spec); err != nil {

@@ -10,6 +10,7 @@ import (
 	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -53,6 +54,11 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 	}
 	if err := sc.Here.InstallUnit(ctx, r); err != nil {
 		return err
+	}
+	if s.Disarmed { // Rearm then has systemd read it; else GuardData does both
+		if err := s.WriteDataCheck(e.Name, resources.DataDirs(r)); err != nil {
+			return err
+		}
 	}
 	state, err := s.Rearm(ctx)
 	if err == nil && r.HasEnded() { // its container may have been removed

@@ -1,0 +1,75 @@
+package services
+
+import (
+	"context"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/linux/fstab"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/drift"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/registry"
+)
+
+// GuardData reports volumes whose data is not in its place, or will not be after a boot. It also keeps the check that
+// systemd makes before each start in step with the records. It runs until ctx is done, apart from Guard, because a disk
+// may hang.
+func (sc *Controller) GuardData(ctx context.Context) {
+	g := &guard{services: sc}
+	sc.Drift.Watch(ctx, "data", func(ctx context.Context) (problems []reason.Reason) {
+		all := slices.DeleteFunc(sc.Here.Store.All(), func(r records.Record) bool { return !isSettled(r) })
+		if len(all) == 0 {
+			return nil
+		}
+		declared, _ := fstab.Read() // every move to this host reports that
+		for _, r := range all {
+			if err := g.repairDataCheck(ctx, r); err != nil {
+				problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting without its data", err))
+			}
+			if problem, has := dataProblem(r, declared); has {
+				problems = append(problems, problem)
+			}
+		}
+		return problems
+	})
+}
+
+// isSettled reports whether r's workload is this host's, and nothing is bringing or removing its volumes.
+func isSettled(r records.Record) bool {
+	isHere := r.State == workload.Running || r.State == workload.Stopped || r.HasEnded()
+	return isHere && r.Restoring == nil && r.Stopping != records.Relinquished
+}
+
+func dataProblem(r records.Record, declared fstab.Table) (reason.Reason, bool) {
+	if err := resources.CheckData(r); err != nil {
+		return reason.New(reason.VolumeMissing, "%s must not start: %v", r.Spec.Name, err).WithCommand("%s", errs.NextOf(err)), true
+	}
+	for _, dir := range r.Spec.Carried() {
+		if err := declared.Check(dir); err != nil {
+			return reason.New(reason.MountPending, "%s may lose its data at the next boot: %v", r.Spec.Name, err).
+				WithCommand("stop it, move %s to another place, mount that file system, and move the directory back", dir), true
+		}
+	}
+	return reason.Reason{}, false
+}
+
+// repairDataCheck brings the check before the starts of an armed unit up to date.
+func (g *guard) repairDataCheck(ctx context.Context, r records.Record) (err error) {
+	isDue := func(r records.Record) bool {
+		return isSettled(r) && !r.Service.Disarmed && !r.Service.Returns && !r.Service.ChecksData(r.Spec.Name, resources.DataDirs(r))
+	}
+	if !isDue(r) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	g.tryLocking(ctx, r.Spec.Name, func(_ *registry.Entry, r records.Record) {
+		if isDue(r) {
+			err = r.Service.SetDataCheck(ctx, r.Spec.Name, resources.DataDirs(r))
+		}
+	})
+	return err
+}
