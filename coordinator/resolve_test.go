@@ -205,8 +205,8 @@ func TestASourceThatComesBackLateDoesNotActOnAVerdictThatTheRecordHasMovedOnFrom
 	})
 }
 
-// endsOnSharedFiles is a migration of redis whose tree was killed on beta soon after its move, with a volume that alpha sees too.
-func (c *cluster) endsOnSharedFiles() migration.ID {
+// endsOnItsFiles is a migration of redis whose tree was killed on beta soon after its move, with a volume that alpha sees too.
+func (c *cluster) endsOnItsFiles(files workerapi.FilesState) migration.ID {
 	c.t.Helper()
 	c.addHost("alpha")
 	beta := c.addHost("beta")
@@ -214,9 +214,28 @@ func (c *cluster) endsOnSharedFiles() migration.ID {
 	must(c.any().Run(c.t.Context(), api.RunRequest{Spec: spec, Host: "alpha"}))(c.t)
 	id := c.migrate("redis", "beta", workerapi.MoveOptions{Probation: 30 * time.Second}).ID
 	c.reaches(id, migration.Released)
+	c.world.mu.Lock()
+	beta.sessions[id].state.Files = files
+	c.world.mu.Unlock()
 	beta.die("redis", 11)
+	return id
+}
+
+func TestATreeThatMayHaveWrittenStaysOnItsTarget(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		m := c.finish(c.endsOnItsFiles(workerapi.FilesFlushed))
+		if m.Phase != migration.Done || m.Crash.Code == "" || c.world.runsOn("redis") == "alpha" {
+			t.Errorf("it ended %s (%s) and runs on %q", m.Phase, m.Crash.Text, c.world.runsOn("redis"))
+		}
+	})
+}
+
+// endsOnIncompleteFiles is endsOnItsFiles for files that could not be flushed.
+func (c *cluster) endsOnIncompleteFiles() migration.ID {
+	c.t.Helper()
+	id := c.endsOnItsFiles(workerapi.FilesIncomplete)
 	s := c.aMinuteLater(id, migration.Released)
-	if on := c.world.runsOn("redis"); on != "" || !strings.Contains(s.Waiting, "shared files in /srv/nfs") {
+	if on := c.world.runsOn("redis"); on != "" || !strings.Contains(s.Waiting, "may be incomplete") {
 		c.t.Errorf("before anybody has decided it runs on %q, and waits because %s", on, s.Waiting)
 	}
 	if got := choices(s); len(got) != 2 || got[0] != api.TargetIsDead || got[1] != api.SourceIsDead {
@@ -225,9 +244,9 @@ func (c *cluster) endsOnSharedFiles() migration.ID {
 	return id
 }
 
-func TestATreeDoesNotGoOnByItselfOnFilesThatAreNewerThanItsMemory(t *testing.T) {
+func TestAPersonDecidesIfNeitherHostHasAllFiles(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		id := c.endsOnSharedFiles()
+		id := c.endsOnIncompleteFiles()
 		must(c.any().Resolve(t.Context(), id, api.ResolveRequest{Decision: api.TargetIsDead, Vouch: "beta", Reason: "the snapshot is back"}))(t)
 		if m := c.finish(id); m.Verdict != migration.Reclaim || c.world.runsOn("redis") != "alpha" {
 			t.Errorf("it ended %s (%s) and runs on %q", m.Phase, m.Verdict, c.world.runsOn("redis"))
@@ -237,7 +256,7 @@ func TestATreeDoesNotGoOnByItselfOnFilesThatAreNewerThanItsMemory(t *testing.T) 
 		}
 	})
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		id := c.endsOnSharedFiles()
+		id := c.endsOnIncompleteFiles()
 		must(c.any().Resolve(t.Context(), id, api.ResolveRequest{Decision: api.SourceIsDead, Vouch: "alpha", Reason: "it recovers by itself"}))(t)
 		if m := c.finish(id); m.Phase != migration.Done || c.world.runsOn("redis") != "" || len(c.world.hosts["alpha"].trees) != 0 {
 			t.Errorf("it ended %s and runs on %q", m.Phase, c.world.runsOn("redis"))

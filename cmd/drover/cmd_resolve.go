@@ -24,7 +24,7 @@ Without flags, the command queries both hosts and prints the possible decisions,
 To remove the host afterwards, use drover rm host/NAME.`,
 	more: `The other decisions are about a host that is not off. Confirm one by typing the host's name or with --vouch. If you declare a dead target alive, the service is lost. For a silent host, --source-is-dead and --target-is-dead are older spellings of --off.
 
-A service with a :shared volume that ends on the target during probation also needs a decision, because the source's memory is older than the shared files. --target-is-dead resumes the source; first make sure that the files match it. --source-is-dead discards the source, so that you can restart the program on the current files.`,
+A move also needs a decision if the service may have written on the target, and its files there may be incomplete, as after a power cut just after the release. --target-is-dead resumes the source, and sets the target's volumes aside. --source-is-dead starts the program on the target's files; check them first.`,
 	usual: "off reason",
 	example: `drover resolve web
 drover resolve web --off beta --reason "board burnt, power cut at 14:02, ticket 812"`,

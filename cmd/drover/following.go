@@ -159,6 +159,10 @@ func outcome(m api.Migration) error {
 			return errs.New(errs.Failed, "%s", why.Text).WithNext("%s", why.Command)
 		}
 	}
+	if m.Crash.Code != "" {
+		return errs.New(errs.Failed, "%s has moved to %s, but lost its memory and connections: %s", m.Workload, m.Target, m.Crash.Text).
+			WithNext("%s", m.Crash.Command)
+	}
 	if m.Phase != migration.RolledBack {
 		return nil
 	}

@@ -257,6 +257,8 @@ type Copy struct {
 	Host  string          `json:"host"`
 	State workload.State  `json:"state"`
 	Epoch migration.Epoch `json:"epoch"` // when it was left
+	// KeptUntil is when drover removes the frozen source of a move whose copy died on the target. It is zero for others.
+	KeptUntil time.Time `json:"kept_until,omitzero" since:"10"`
 }
 
 // RemoveOptions say what to remove of a workload.
@@ -351,6 +353,8 @@ type Migration struct {
 	With []migration.ID `json:"with,omitempty" since:"6"`
 	// Pause says where the time of Blackout went.
 	Pause Pause `json:"pause,omitzero" since:"9"`
+	// Crash says how the service has died on the target during probation, if it stays there all the same.
+	Crash reason.Reason `json:"crash,omitzero" since:"10"`
 }
 
 // DryRun is the state of a dry run. Forecast is set when it has ended.

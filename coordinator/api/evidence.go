@@ -31,6 +31,8 @@ type Answer struct {
 	Error      string            `json:"error,omitempty"` // at most MaxAnswerError bytes
 	// HoldBroken is the source's workerapi.SessionState.HoldBroken.
 	HoldBroken time.Time `json:"hold_broken,omitzero" since:"10"`
+	// Unchanged is workerapi.SessionState.Unchanged.
+	Unchanged bool `json:"unchanged,omitempty" since:"10"`
 }
 
 // Take copies a session's state into the answer. It keeps an earlier error.
@@ -38,6 +40,7 @@ func (a *Answer) Take(st workerapi.SessionState) {
 	a.Step, a.Verdict, a.Digest, a.FrozenAt, a.ReleasedAt = st.Step, st.Verdict, st.Digest, st.FrozenAt, st.ReleasedAt
 	a.Alive, a.ExitSignal, a.NeverRan, a.Error = st.Alive, st.ExitSignal, st.NeverRan, cmp.Or(a.Error, st.Error)
 	a.HoldBroken = st.HoldBroken
+	a.Unchanged = st.Unchanged
 }
 
 // Limits of the answers stored with an entry.

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
+	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -175,7 +176,14 @@ func (d *driver) call(a Action) func(context.Context) answer {
 			return state(w.Decide(ctx, d.id, a.Verdict, a.Epoch))
 		}
 	case Confirm:
-		return func(ctx context.Context) answer { return state(w.Confirm(ctx, d.id, a.Epoch)) }
+		return func(ctx context.Context) answer {
+			if a.Keep { // a worker before format 10 cannot, and ends its tree
+				if err := workerapi.CallsOf(w).KeepSource(ctx, d.id, a.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
+					return answer{role: a.Role, err: err}
+				}
+			}
+			return state(w.Confirm(ctx, d.id, a.Epoch))
+		}
 	}
 	return func(ctx context.Context) answer { return state(w.Session(ctx, d.id)) }
 }

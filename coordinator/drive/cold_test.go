@@ -17,7 +17,7 @@ func TestOnlyTheTargetsWordReclaimsAColdMove(t *testing.T) {
 		reclaims bool
 	}{
 		"its start has failed":       {view(migration.Committed, cold, target(workerapi.StepFailed, neverRan)), true},
-		"on shared files, too":       {view(migration.Committed, cold, shared, target(workerapi.StepFailed, neverRan)), true},
+		"with files, too":            {view(migration.Committed, cold, keepsFiles, target(workerapi.StepFailed, neverRan)), true},
 		"the target has rebooted":    {view(migration.Committed, cold, target(workerapi.StepHeld), targetRebooted), false},
 		"it has served, and crashed": {view(migration.Committed, cold, target(workerapi.StepReleased, crashed)), false},
 		"it has served, and is gone": {view(migration.Released, cold, target(workerapi.StepReleased, crashed), targetRebooted), false},

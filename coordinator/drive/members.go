@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"slices"
 	"strings"
 
 	"drover/coordinator/record"
@@ -12,7 +11,8 @@ import (
 // Mates is what a driver knows of the migrations that share its verdict. It is zero for a workload that moves alone.
 type Mates struct {
 	Awaited []string // the workloads that have yet to ask for the set's next step
-	Shared  []string // their volumes whose files every host sees
+	Shared  []string // their volumes whose files every host sees; no decision depends on them any more
+	Crashed bool     // one of them has died on the target, and stays there
 }
 
 func otherMembersOf(s *record.State, m record.Migration) (members Mates) {
@@ -21,6 +21,7 @@ func otherMembersOf(s *record.State, m record.Migration) (members Mates) {
 			members.Awaited = append(members.Awaited, member.Workload)
 		}
 		members.Shared = append(members.Shared, s.Workloads[member.Workload].Spec.Shared()...)
+		members.Crashed = members.Crashed || member.Crash.Code != ""
 	}
 	return members
 }
@@ -43,15 +44,4 @@ func (v *View) reclaim(step record.Step) []Action {
 		return append(v.waitForHost(s), Action{Do: Look, Role: migration.Source})
 	}
 	return []Action{v.step(step)}
-}
-
-// changed returns the shared volumes that the set may have changed on the target.
-func (v *View) changed(proof reason.Reason) []string {
-	if v.cold() { // a program that starts anew remembers nothing
-		return nil
-	}
-	if proof.Code == reason.NeverRan {
-		return v.Mates.Shared
-	}
-	return slices.Concat(v.Shared, v.Mates.Shared)
 }

@@ -1,8 +1,6 @@
 package drive
 
 import (
-	"cmp"
-	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -34,6 +32,7 @@ type Action struct {
 	Epoch   migration.Epoch
 	Change  record.Change
 	Limit   int64         // bytes a second, 0 is none
+	Keep    bool          // confirm: the source keeps its tree
 	At      time.Time     // for Wake, when to wake; for a query, when it was sent
 	Why     reason.Reason // wake, record: what the migration waits for, if anything
 }
@@ -171,15 +170,11 @@ func (v *View) digestNote() string {
 // release delivers COMMIT: to the target at once, to the source when the target runs or does not answer.
 func (v *View) release() []Action {
 	m := v.Migration
-	if proof := v.targetDead(); proof.Code != "" && !v.keepsWrites() {
-		return v.goBack(proof)
+	if proof := v.targetDead(); proof.Code != "" {
+		return v.afterDeath(proof)
 	}
 	if v.Target.step() == workerapi.StepReleased {
-		if !v.Source.Known && v.Source.Trouble == nil { // a new leader does not know since when the source is frozen
-			return []Action{{Do: Look, Role: migration.Source}}
-		}
-		released := v.step(record.Step{Events: []migration.Event{migration.EvReleased}, Blackout: v.blackout(), Pause: v.pause()})
-		return append([]Action{released}, v.tellSource()...)
+		return v.released()
 	}
 	acts := []Action{{Do: Decide, Role: migration.Target, Verdict: migration.Commit, Epoch: m.Epoch + 1}}
 	if !v.Target.Known { // a new leader: a target that cannot release says only in its state whether the tree ever ran there
@@ -195,6 +190,15 @@ func (v *View) release() []Action {
 	return append(acts, v.waitForProof("%s has not answered since COMMIT and may run %s: the source stays held until it is known", m.Target, m.Workload)...)
 }
 
+// released records that the target has let its tree run.
+func (v *View) released() []Action {
+	if !v.Source.Known && v.Source.Trouble == nil { // a new leader does not know since when the source is frozen
+		return []Action{{Do: Look, Role: migration.Source}}
+	}
+	released := v.step(record.Step{Events: []migration.Event{migration.EvReleased}, Blackout: v.blackout(), Pause: v.pause()})
+	return append([]Action{released}, v.tellSource()...)
+}
+
 // tellSource lets the source know of COMMIT, if it does not.
 func (v *View) tellSource() []Action {
 	if v.Source.Session.Verdict == migration.Commit || v.Source.ended() {
@@ -207,15 +211,16 @@ func (v *View) tellSource() []Action {
 // dropped.
 func (v *View) probation() []Action {
 	m := v.Migration
-	proof := v.targetDead()
-	dead := proof.Code != ""
-	if dead && !m.ProbationOver && !v.keepsWrites() {
-		return v.goBack(proof)
+	if proof := v.targetDead(); proof.Code != "" && !m.ProbationOver {
+		return v.afterDeath(proof)
 	}
 	acts := v.tellSource()
 	end := m.Entered(migration.Released).Add(probationOf(m))
+	if v.Mates.Crashed { // the set stays, and that member starts again only once all have passed
+		end = m.Entered(migration.Released)
+	}
 	switch {
-	case (v.cold() || dead) && !m.ProbationOver && m.Proven == nil: // its clients rule a RECLAIM out
+	case v.cold() && !m.ProbationOver && m.Proven == nil: // its clients rule a RECLAIM out
 		return append(acts, Action{Do: Record, Change: record.Note{Migration: m.ID, Phase: m.Phase, ProbationOver: true, Answers: v.answers()}})
 	case m.Proven != nil:
 		if !v.Target.Known {
@@ -245,10 +250,9 @@ func (v *View) probation() []Action {
 		return append(append(acts, v.waitForProof("%s %s; look there whether %s runs: the source stays held", m.Target, says, m.Workload)...),
 			Action{Do: Wake, At: v.Now.Add(time.Second)}, Action{Do: Look, Role: migration.Target})
 	case !m.ProbationOver && !v.Target.Session.Alive && v.Target.Session.ExitCode == nil && !v.stakes.Transient:
-		return append(acts, v.wait(reason.New(reason.WaitsForDecision, "%s has ended on %s, and it is not known how: %s keeps its copy held, which may do the same work again",
-			m.Workload, m.Target, m.Source).WithCommand("decide with drover resolve %s", m.ID))...)
+		return v.afterUnknownEnd()
 	case !m.ProbationOver && v.Target.Session.Filling != nil && v.Target.Session.Filling.Unsynced:
-		return append(acts, v.wait(reason.New(reason.WaitsForFiles, "%s is still writing the files of %s to its disks: the source stays held until it has", m.Target, m.Workload))...)
+		return append(acts, v.waitForFiles()...)
 	case !m.ProbationOver && v.Target.Session.Filling != nil:
 		return append(acts, v.wait(reason.New(reason.WaitsForMemory, "%s is still filling in the memory of %s: the source stays held until it has", m.Target, m.Workload))...)
 	case !m.ProbationOver:
@@ -256,7 +260,7 @@ func (v *View) probation() []Action {
 	case len(acts) > 0:
 		return append(acts, v.waitForHost(v.Source)...)
 	case !v.Source.ended():
-		return append(v.waitForHost(v.Source), Action{Do: Confirm, Role: migration.Source, Epoch: m.Epoch + 1})
+		return append(v.waitForHost(v.Source), Action{Do: Confirm, Role: migration.Source, Epoch: m.Epoch + 1, Keep: m.KeepsSource() && !v.stakes.Transient})
 	case !v.Target.ended():
 		return append(v.waitForHost(v.Target), Action{Do: Confirm, Role: migration.Target, Epoch: m.Epoch + 1})
 	}
@@ -330,33 +334,6 @@ func (v *View) unknown() []Action {
 func (v *View) step(s record.Step) Action {
 	s.Migration, s.From, s.Epoch, s.Answers = v.Migration.ID, v.Migration.Phase, v.Epoch, v.answers()
 	return Action{Do: Record, Change: s}
-}
-
-// goBack resumes the source once the target's tree is proven dead. If that tree may have changed shared files, the
-// source's memory no longer matches them. Then the source stays held until a person decides. It also does if the tree may
-// have served beyond a probation whose end only a lost record knew.
-func (v *View) goBack(proof reason.Reason) []Action {
-	m := v.Migration
-	if shared := v.changed(proof); len(shared) > 0 {
-		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
-			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
-	}
-	if v.stakes.Durable && v.stakes.Relayed && (proof.Code != reason.NeverRan || len(m.With) > 0) {
-		return v.wait(reason.New(reason.WaitsForDecision, "%s; its relayed clients may have written to its volumes there: going back to %s loses that",
-			proof.Text, m.Source).WithCommand("decide with drover resolve %s", m.ID))
-	}
-	if m.Reconstructed() && proof.Code != reason.NeverRan && !v.cold() {
-		return v.wait(reason.New(reason.WaitsForDecision, "%s; the record of this move was lost, so %s may have served there long after its probation: going back to %s loses all that it has written since the move",
-			proof.Text, m.Workload, m.Source).WithCommand("decide with drover resolve %s", m.ID))
-	}
-	next := "its output on " + m.Target + " is discarded with that copy; the journal there has what the worker and the kernel have seen: journalctl -e"
-	if proof.Code == reason.HostRebooted {
-		next = "the journal of " + m.Target + " may say why it has gone down: journalctl -e --boot=-1"
-	}
-	if v.cold() {
-		next = cmp.Or(v.Target.Session.Next, next)
-	}
-	return v.reclaim(record.Step{Events: []migration.Event{migration.EvReclaim}, Reason: proof.Text, Code: proof.Code, Next: next})
 }
 
 // blackout returns how long no copy of the tree ran. It prefers the target's measurement, based on a duration that the

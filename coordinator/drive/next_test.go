@@ -77,7 +77,7 @@ func vanished(s *workerapi.SessionState)    { s.Alive = false }
 func crashed(s *workerapi.SessionState)     { code := 2; s.Alive, s.ExitCode = false, &code }
 func failedAs(s *workerapi.SessionState)    { s.Error, s.Next = "no memory", "buy some" }
 func after(d time.Duration) func(*View)     { return func(v *View) { v.Now = t0.Add(d) } }
-func shared(v *View)                        { v.Shared = []string{"/srv/nfs"} }
+func keepsFiles(v *View)                    { v.stakes.Files = true }
 func probationOver(v *View)                 { v.Migration.ProbationOver = true }
 func predicted(d time.Duration) func(*View) {
 	return func(v *View) { v.Migration.Predicted = d }
@@ -229,11 +229,7 @@ func TestNext(t *testing.T) {
 			"note b is still filling in the memory of w: the source stays held until it has"},
 		{"its files are not on the disk", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(released, unsynced)),
 			"note b is still writing the files of w to its disks: the source stays held until it has"},
-		{"it ended there on files that the source sees", view(migration.Released, shared, source(frozen), target(released, signal(9))),
-			"note the service was ended on b by signal 9; it ran there on the shared files in /srv/nfs, and the copy that a holds remembers them as they were before the move: going on with it may damage them; decide with drover resolve m"},
-		{"it may have run there on such files", view(migration.Committed, shared, source(frozen), target(held), targetRebooted),
-			"note host b has rebooted; it ran there on the shared files in /srv/nfs, and the copy that a holds remembers them as they were before the move: going on with it may damage them; decide with drover resolve m"},
-		{"it never ran there on such files", view(migration.Committed, shared, source(frozen), target(failed, neverRan)), "record reclaim (the service never ran on b: criu died)"},
+		{"it never ran there on its files", view(migration.Committed, keepsFiles, source(frozen), target(failed, neverRan)), "record reclaim (the service never ran on b: criu died)"},
 		{"it ended there with an exit code", view(migration.Released, source(frozen), target(released, crashed)), "record reclaim (the service ended on b with exit code 2)"},
 		{"it ended there, and nobody knows how", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(released, vanished)),
 			"note w has ended on b, and it is not known how: a keeps its copy held, which may do the same work again; decide with drover resolve m"},

@@ -13,7 +13,7 @@ import (
 type View struct {
 	Migration record.Migration
 	Epoch     migration.Epoch // the workload's current epoch
-	Shared    []string        // its volumes whose files every host sees
+	Shared    []string        // its volumes whose files every host sees; no decision depends on them any more
 	Source    Side
 	Target    Side
 	Now       time.Time
@@ -56,7 +56,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 	m := v.Migration
 	w := s.Workloads[m.Workload]
 	v.Epoch, v.Shared, v.Now = w.Epoch, w.Spec.Shared(), now
-	v.Mates, v.stakes = otherMembersOf(s, m), stakesOf(w)
+	v.Mates, v.stakes = otherMembersOf(s, m), stakesOf(s, m)
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		side, host := v.side(role), m.Host(role)
 		_, in := s.Hosts[host]
@@ -124,6 +124,7 @@ func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	}
 	if old := s.Session; s.Known && old.Step == st.Step && (old.ExitSignal != 0 || old.ExitCode != nil) { // a dead tree stays dead
 		st.Alive, st.ExitSignal, st.ExitCode = false, old.ExitSignal, old.ExitCode
+		st.Unchanged = st.Unchanged || old.Unchanged
 	}
 	s.Known, s.Session = true, st
 	if s.FrozenAt.IsZero() && st.Role == migration.Source && rank[st.Step] >= rank[workerapi.StepFrozen] && st.FrozenFor > 0 {

@@ -60,7 +60,7 @@ func TestEveryWaitAndEveryRefusalHasItsCode(t *testing.T) {
 		{view(migration.Released, after(3*time.Second), source(frozen, knows), target(failed)), reason.WaitsForProof},
 		{view(migration.Released, source(frozen, knows), target(released)), reason.WaitsForProbation},
 		{view(migration.Released, source(frozen, knows), target(released, crashed)), reason.FailedOnTarget},
-		{view(migration.Released, shared, source(frozen, knows), target(released, signal(11))), reason.WaitsForDecision},
+		{view(migration.Released, keepsFiles, source(frozen, knows), target(failed, knows, signal(9))), reason.WaitsForDecision},
 		{view(migration.Released, after(3*time.Second), source(frozen, knows), target(released, filling)), reason.WaitsForMemory},
 		{view(migration.Released, after(3*time.Second), source(frozen, knows), target(released, unsynced)), reason.WaitsForFiles},
 		{view(migration.Released, probationOver, source(done, knows), target(done)), ""},

@@ -19,13 +19,16 @@ type Word struct {
 	Early bool // it is silent, but not for long enough to conclude anything
 	Lives bool // it reports the workload alive at the commit's epoch or later
 	Files bool // target: all of the tree's files are on its disks
+	Some  bool // target: it has files of the tree, which may be incomplete
+	Gone  bool // target: it has lost a whole volume of the tree
 	Lost  bool // it reports that the workload went down with the host, at the commit's epoch or later
 }
 
 // Take copies a session's state into w.
 func (w *Word) Take(st workerapi.SessionState) {
 	w.Answer.Take(st)
-	w.Files = st.Role == migration.Target && st.Step == workerapi.StepReleased && st.Filling == nil
+	w.Files = st.FilesOnDisk()
+	w.Some, w.Gone = st.Files == workerapi.FilesIncomplete, st.Files == workerapi.FilesMissing
 }
 
 // answers reports whether the host is a member and responds at all.
@@ -68,7 +71,7 @@ func (a *assessment) because(format string, args ...any) {
 
 func (a *assessment) may(d api.Decision, host, first, then string) {
 	if len(a.m.With) > 0 && d == api.TargetIsDead && a.m.Verdict() == migration.Commit && !a.m.ProbationOver {
-		then += ". The other services of its set go back too, if " + a.m.Source + " answers; look at their shared files as well"
+		then += ". The other services of its set go back too, if " + a.m.Source + " answers, and lose what they have written since the move"
 	}
 	a.Choices = append(a.Choices, api.Choice{Decision: d, Host: host, First: first, Then: then})
 }
@@ -128,66 +131,55 @@ func (a *assessment) undetermined() {
 	}
 	then := fmt.Sprintf("RECLAIM: %s owns %s again, and %s. What the service has done on %s since is lost. If it still runs there, there are two",
 		m.Source, m.Workload, resumes, m.Target)
-	if shared := a.spec.Shared(); len(shared) > 0 && !m.Options.IsCold() {
-		then += fmt.Sprintf(". Its shared files in %s may be newer than its memory, which damages a database", strings.Join(shared, " and "))
-	}
-	a.may(api.TargetIsDead, m.Target, first, then)
+	a.may(api.TargetIsDead, m.Target, first, then+a.filesLeft())
 	a.alive(fmt.Sprintf("log in on %s, or ask it as a client, and see that %s runs and serves there", m.Target, m.Workload))
+}
+
+// filesLeft says what a RECLAIM means for the files that the tree may have changed on the target.
+func (a *assessment) filesLeft() (text string) {
+	if len(a.spec.Carried()) > 0 {
+		text = fmt.Sprintf(". Its volumes on %s are set aside, and drover show host/%[1]s lists them", a.m.Target)
+	}
+	if shared := a.spec.Shared(); len(shared) > 0 && !a.m.Options.IsCold() {
+		text += fmt.Sprintf(". Its shared files in %s may be newer than its memory, which damages a database", strings.Join(shared, " and "))
+	}
+	return text
 }
 
 func (a *assessment) alive(first string) {
 	a.may(api.TargetIsAlive, a.m.Target, first, fmt.Sprintf("%s ends its held copy, and %s's is the only one. If it does not live, it is lost", a.m.Source, a.m.Target))
 }
 
-// unfit assesses a migration after COMMIT whose tree is proven dead on the target. The source's copy may not match what
-// that tree left behind.
+// unfit assesses a migration after COMMIT whose tree has ended on the target, and for which neither host is known to be
+// right: the target's files may be incomplete, its tree may have done its work, or nobody knows how long it has served.
 func (a *assessment) unfit() {
 	m := a.m
 	a.because("%s", m.Note)
-	if m.Reconstructed() {
-		a.unproven()
-		return
-	}
 	since := at(m.Entered(migration.Frozen))
-	if len(a.spec.Shared()) == 0 {
-		a.may(api.TargetIsDead, m.Target, fmt.Sprintf("read what %s wrote before it ended (drover logs %s): see that it had not done its work", m.Workload, m.Workload),
-			fmt.Sprintf("RECLAIM: %s owns %s again, and lets it go on as it was when it was frozen, at %s", m.Source, m.Workload, since))
-		a.giveUp()
-		return
+	if m.Reconstructed() {
+		since = "the move"
 	}
-	a.may(api.TargetIsDead, m.Target, fmt.Sprintf("see that nothing has changed in those files since %s, or put them back as they were then, from a snapshot, say", since), fmt.Sprintf(
-		"RECLAIM: %s owns %s again, and lets it go on as it was when it was frozen, on the files as they are now. A database whose files are newer than its memory damages them", m.Source, m.Workload))
+	first := fmt.Sprintf("see what %s has done on %s since %s (drover logs %[1]s), and that it may be lost or done again", m.Workload, m.Target, since)
+	if shared := a.spec.Shared(); len(shared) > 0 {
+		first += fmt.Sprintf("; see that nothing has changed in %s, or put those files back as they were, from a snapshot, say", strings.Join(shared, " and "))
+	}
+	a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf("RECLAIM: %s owns %s again, and lets it go on as it was when it was frozen. What it has done on %s is lost",
+		m.Source, m.Workload, m.Target)+a.filesLeft())
 	a.giveUp()
 }
 
-// unproven is unfit for a migration whose record was lost. Nobody knows how long its tree has served on the target, nor,
-// after a reboot, whether its files had reached the disks.
-func (a *assessment) unproven() {
-	m := a.m
-	first := fmt.Sprintf("see how long %s has run on %s (drover logs %[1]s), and copy what you need of its files there", m.Workload, m.Target)
-	if shared := a.spec.Shared(); len(shared) > 0 {
-		first += fmt.Sprintf("; put the shared files in %s back as they were before the move", strings.Join(shared, " and "))
-	}
-	a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf(
-		"RECLAIM: %s owns %s again, as it was before the move. All that it has written on %s is lost", m.Source, m.Workload, m.Target))
-	if !a.target.Lost {
-		a.giveUp()
-		return
-	}
-	a.may(api.SourceIsDead, m.Source,
-		fmt.Sprintf("see that the files of %s are whole on %s: they may not be if that host went down just after the move", m.Workload, m.Target),
-		fmt.Sprintf("%s ends its copy, and %s stays on %s with what it has written, as after any crash of a host", m.Source, m.Workload, m.Target))
-}
-
-// giveUp offers the choice to end the source's copy, if the target has all files that moved with the tree.
+// giveUp offers the choice to stay on the target, if that has the files that moved with the tree.
 func (a *assessment) giveUp() {
-	m := a.m
+	m, first := a.m, "nothing: it lets no second copy run"
 	if carried := a.spec.Carried(); len(carried) > 0 && !a.target.Files {
-		a.because("the files in %s came to %s with the service, and are not known to be whole there: those of %s may be the last, so its copy cannot be given up", strings.Join(carried, " and "), m.Target, m.Source)
-		return
+		if a.target.Gone || !a.target.Some && !a.target.Lost {
+			a.because("the files in %s came to %s with the service, and are not known to be there: those of %s may be the last, so its copy cannot be given up", strings.Join(carried, " and "), m.Target, m.Source)
+			return
+		}
+		first = fmt.Sprintf("see that the files in %s are whole on %s, with the program's own check: they may not all have reached its disks", strings.Join(carried, " and "), m.Target)
 	}
-	a.may(api.SourceIsDead, m.Source, "nothing: it makes nobody run", fmt.Sprintf(
-		"%s ends its held copy, and %s has exited, on %s. The files stay as they are: start the service again there, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
+	a.may(api.SourceIsDead, m.Source, first, fmt.Sprintf(
+		"%s stays on %s with what it has written, and its program recovers from its files as after any crash. %s keeps its frozen copy for a day", m.Workload, m.Target, m.Source))
 }
 
 // ending assesses a migration after probation: the source must end its tree, and then the target must drop its images.

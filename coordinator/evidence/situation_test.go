@@ -157,3 +157,16 @@ func TestAPersonMayKeepTheFilesOfATargetThatWentDownUnderALostRecord(t *testing.
 		}
 	}
 }
+
+func TestAServiceMayStayOnlyOnFilesThatHaveArrived(t *testing.T) {
+	m := waiting(migration.Released, func(m *record.Migration) { m.NoteCode = reason.WaitsForDecision })
+	w := record.Workload{Spec: workload.Spec{Volumes: []workload.Volume{{Host: "/srv/data"}}}}
+	for files, want := range map[workerapi.FilesState]bool{workerapi.FilesIncomplete: true, workerapi.FilesMissing: false} {
+		rebooted := Word{Lost: true}
+		rebooted.Take(workerapi.SessionState{Role: migration.Target, Step: workerapi.StepFailed, Files: files})
+		s := Assess(m, w, says(source(9, workerapi.StepStaged)), rebooted)
+		if got := slices.ContainsFunc(s.Choices, func(c api.Choice) bool { return c.Decision == api.SourceIsDead }); got != want {
+			t.Errorf("with files that are %s, the choices are %+v", files, s.Choices)
+		}
+	}
+}

@@ -46,6 +46,9 @@ func (c *inquiry) target() {
 		} else if c.m.Rebooted(migration.Target, a.Boot) {
 			c.shows("%s had booted since: its boot id was %s, and at admission %s", c.m.Target, a.Boot, c.m.TargetBoot)
 		}
+		if a.Unchanged {
+			c.shows("%s had said that no file had changed there, so going back lost nothing on disk", c.m.Target)
+		}
 	}
 }
 
@@ -96,6 +99,8 @@ func (c *inquiry) lived(passed api.Transition) {
 	case slices.ContainsFunc(c.m.Resolutions, func(r api.Resolution) bool { return r.Decision == api.TargetIsAlive }): // see inquiry.words
 	case !ok:
 		c.lacks("what %s had said when probation was over", c.m.Target)
+	case c.m.Crash.Code != "":
+		c.shows("the service died on %s during probation, and stays there: %s", c.m.Target, c.m.Crash.Text)
 	case a.Alive:
 		c.shows("the service lived on %s at the end of probation (heard %s)", c.m.Target, at(a.Heard))
 	default: // it has done its work, or somebody has decided that the source is not to go on

@@ -129,6 +129,9 @@ func (d *decision) settle() {
 			item.State = moved // its record has been forgotten since
 		case !known:
 			item.State = waiting
+		case m.Phase == migration.Done && m.Crash.Code != "": // it has moved, but what has killed it may kill the next one
+			item.To = m.Target
+			item = d.withState(item, failed, m.Crash)
 		case m.Phase == migration.Done && back:
 			item.State = movedBack
 		case m.Phase == migration.Done:

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -250,6 +251,8 @@ type Note struct {
 	Answers       []api.Answer    `json:"answers,omitempty"`        // the hosts' reports at the end of probation
 	Code          string          `json:"code,omitempty" since:"2"` // of Note
 	Since         time.Time       `json:"since,omitzero" since:"2"` // when that wait began
+	// Crash comes with ProbationOver if the target's copy is dead.
+	Crash reason.Reason `json:"crash,omitzero" since:"10"`
 }
 
 // probationOver is the text of the log entry that ends probation.
@@ -269,6 +272,9 @@ func (n Note) apply(s *State, c meta) error {
 		return conflict("migration %s is %s: it has no probation to end", m.ID, m.Phase)
 	}
 	m.Note, m.NoteCode, m.NoteSince = n.Note, n.Code, n.Since
+	if n.ProbationOver && !m.ProbationOver {
+		m.Crash = n.Crash
+	}
 	s.Migrations[m.ID] = m
 	if n.ProbationOver && !m.ProbationOver {
 		s.passes(m, c.transition(m.Phase, s.Workloads[m.Workload], probationOver, n.Answers))

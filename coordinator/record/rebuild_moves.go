@@ -109,7 +109,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 		return migration.Released
 	case r.Migrations[m.Migration].ProbationOver: // no host can tell, if both have rebooted or the target is off
 		return migration.Released
-	case !hasTarget && frozen && (len(m.Spec.Shared()) > 0 || m.Spec.Traits().DurableAtVerdict): // the target may have changed its files: a person decides
+	case !hasTarget && frozen && r.mayHaveWritten(m): // the target may have changed its files: a person decides
 		return migration.Committed
 	case !hasTarget && m.heard(migration.Commit):
 		return migration.Reclaimed
@@ -119,6 +119,15 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 		return migration.Committed
 	}
 	return migration.Aborted // no host that is left has acted on a verdict, and none will hear the old one
+}
+
+// mayHaveWritten reports whether going back to the source may lose what the target has written. Before format 10, only
+// shared volumes and a pod's claims counted.
+func (r *rebuilder) mayHaveWritten(m *move) bool {
+	if r.FormatNow() >= 10 && m.Spec.KeepsFiles() {
+		return true
+	}
+	return len(m.Spec.Shared()) > 0 || m.Spec.Traits().DurableAtVerdict
 }
 
 // reopen records a migration anew, in the phase that its hosts show.

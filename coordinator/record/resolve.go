@@ -108,6 +108,12 @@ func (m Migration) vouched(r migration.Role) bool {
 	return slices.ContainsFunc(m.Resolutions, func(x api.Resolution) bool { return x.Decision != api.TargetIsAlive && x.Decision.About() == r })
 }
 
+// KeepsSource reports whether the source's tree is kept when the migration ends, because the target's has died: the
+// leader has seen that, or a person has chosen the target's files.
+func (m Migration) KeepsSource() bool {
+	return m.Crash.Code != "" || slices.ContainsFunc(m.Resolutions, func(r api.Resolution) bool { return r.Decision == api.SourceIsDead })
+}
+
 // Fenced reports whether a person has declared the host with that role dead. It is false if the host was answering at
 // that time, so that the host is still told the outcome.
 func (m Migration) Fenced(r migration.Role) bool {

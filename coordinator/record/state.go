@@ -195,14 +195,16 @@ type Migration struct {
 	NoteCode   string          `json:"note_code,omitempty" since:"2"`
 	NoteSince  time.Time       `json:"note_since,omitzero" since:"2"`
 	// ProbationOver is recorded before the source is told to end its tree.
-	ProbationOver bool                  `json:"probation_over,omitempty"`
-	Passed        *api.Transition       `json:"passed,omitempty"`      // the entry that ended probation
-	Resolutions   []api.Resolution      `json:"resolutions,omitempty"` // decisions by people, each kind at most once
-	Options       workerapi.MoveOptions `json:"options"`
-	Plan          string                `json:"plan,omitempty"`
-	By            string                `json:"by,omitempty"`
-	Deadline      time.Time             `json:"deadline"`               // for the verdict
-	Predicted     time.Duration         `json:"predicted_ns,omitempty"` // the blackout, when the freeze was granted
+	ProbationOver bool             `json:"probation_over,omitempty"`
+	Passed        *api.Transition  `json:"passed,omitempty"`      // the entry that ended probation
+	Resolutions   []api.Resolution `json:"resolutions,omitempty"` // decisions by people, each kind at most once
+	// Crash says how the target's copy has died in probation, if the workload stays there all the same.
+	Crash     reason.Reason         `json:"crash,omitzero" since:"10"`
+	Options   workerapi.MoveOptions `json:"options"`
+	Plan      string                `json:"plan,omitempty"`
+	By        string                `json:"by,omitempty"`
+	Deadline  time.Time             `json:"deadline"`               // for the verdict
+	Predicted time.Duration         `json:"predicted_ns,omitempty"` // the blackout, when the freeze was granted
 	// its components, used to calibrate later predictions
 	Expected    workerapi.Expected  `json:"expected,omitzero"`
 	Blackout    time.Duration       `json:"blackout_ns,omitempty"`
@@ -282,6 +284,14 @@ func (m Migration) Why() reason.Reason {
 		why.Code = reason.Uncoded
 	}
 	return why
+}
+
+// Crashed returns Crash, unless the migration was rolled back after all.
+func (m Migration) Crashed() reason.Reason {
+	if m.Verdict() != migration.Commit {
+		return reason.Reason{}
+	}
+	return m.Crash
 }
 
 // waitsNoMore forgets what the migration waited for.

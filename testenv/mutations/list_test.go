@@ -15,6 +15,7 @@ type breakage struct {
 const (
 	next      = "coordinator/drive/next.go"
 	proof     = "coordinator/drive/proof.go"
+	stays     = "coordinator/drive/stays.go"
 	steps     = "coordinator/record/migrations.go"
 	table     = "internal/model/migration/table.go"
 	programs  = "worker/session/rules/programs.go"
@@ -74,12 +75,14 @@ var breakages = []breakage{
 	{"a target that has lost its tree ends probation", []edit{{next,
 		"case !m.ProbationOver && v.Target.step() != workerapi.StepReleased:", "case !m.ProbationOver && v.Target.Absent:"}}, "./coordinator/drive"},
 	{"RECLAIM because the target is silent", []edit{{proof, "\tcase t.Rebooted:\n", "\tcase !t.Lost.IsZero():\n\t\treturn reason.New(reason.HostSilent, \"it is silent\")\n\tcase t.Rebooted:\n"}}, ""},
-	{"a source goes on by itself on files that are newer than its memory", []edit{{next, "shared := v.changed(proof); len(shared) > 0 {", "shared := v.changed(proof); false {"}}, ""},
-	{"a source is given up that has the last files", []edit{{"coordinator/evidence/situation.go", "len(carried) > 0 && !a.target.Files", "false"}}, ""},
+	{"a reclaim discards what clients were told", []edit{{stays, "\treturn said.Unchanged\n", "\treturn true\n"}}, ""},
+	{"a member without files takes its set back", []edit{{stays, "keepsFiles(m) || slices.ContainsFunc(s.Mates(m), keepsFiles)", "keepsFiles(m) || slices.ContainsFunc(s.Mates(m)[:0], keepsFiles)"}}, "./testenv/sim/setsim"},
+	{"a service starts on files that a power cut has torn", []edit{{stays, "t.Known && t.Session.FilesOnDisk() &&", "t.Known &&"}}, "./coordinator/drive"},
+	{"a source is given up that has the last files", []edit{{"coordinator/evidence/situation.go", "len(carried) > 0 && !a.target.Files", "false"}}, "./coordinator/evidence"},
 	{"a tree that ended with an exit code has done its work", []edit{{proof, "t.Session.ExitCode != nil && *t.Session.ExitCode != 0", "false"}}, ""},
 	{"RECLAIM after probation", []edit{
 		{steps, "if ev == migration.EvReclaim && m.ProbationOver {", "if false {"},
-		{next, "if dead && !m.ProbationOver &&", "if dead &&"}}, ""},
+		{next, "proof.Code != \"\" && !m.ProbationOver {", "proof.Code != \"\" {"}}, ""},
 	{"a restarted worker thaws a frozen tree that its keeper has lost", []edit{{takeup, "Program{Freeze, Fence, TellFailed}", "Program{Unfence, Thaw, TellFailed}"}}, ""},
 	{"a restarted worker gives back a tree that is held", []edit{{takeup,
 		"return s.takenUp(\"\", Program{TellFrozen})", "return s.takenUp(WhileCopying, join(resumeTree, Program{TellFailed}))"}}, ""},

@@ -48,7 +48,7 @@ var serviceBreakages = []breakage{
 		{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}}, serviceSim},
 	{"service: a late report hides an end for ever", []edit{{lives, " && now.Sub(w.Since).Abs() <= Late", ""}}, "./coordinator/life"},
 	{"service: an end of an earlier epoch is a proof", []edit{{lives, "end.Armed, st.End = true, &end", "st.End = &end"}}, "./coordinator/life"},
-	{"service: a target does not hand its tree to the supervisor", []edit{{programs, "endTarget   = Program{DropImages}", "endTarget   = Program{}"}}, serviceSim},
+	{"service: a target does not hand its tree to the supervisor", []edit{{programs, "endTarget  = Program{DropImages}", "endTarget  = Program{}"}}, serviceSim},
 	{"service: a source is not disarmed", []edit{{programs, "Copying  = Program{Disarm, Copy}", "Copying  = Program{Copy}"}}, serviceSim},
 	{"service: rm forgets where the files are", []edit{{ownership, "\ts.leave(w)\n", ""}}, serviceSim},
 	{"service: a start after a boot does not exclude a recovery", []edit{{ownership,

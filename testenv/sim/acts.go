@@ -53,10 +53,15 @@ func (h *host) do(t *task, op rules.Op) error {
 			return errAgain
 		}
 	case rules.DropImages:
-		if h.w.services && s.Role == migration.Target && h.mine(s) && !s.Nothing {
-			h.follower.apply(restart.MovedIn{})
+		if s.Role == migration.Target && h.mine(s) {
+			h.takeOver(s)
 		}
-	case rules.AwaitWork, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
+	case rules.NoteDead:
+		if s.Gone && !s.Nothing {
+			h.examine(s)
+			s.Filling = fillingNow
+		}
+	case rules.AwaitWork, rules.StopCopying, rules.Connect, rules.SendRest:
 	case rules.Deny:
 		return errs.New(errs.Failed, "it cannot be released: %w", engine.ErrLost)
 	default:
@@ -71,6 +76,21 @@ func (h *host) do(t *task, op rules.Op) error {
 		return h.actTarget(s, op)
 	}
 	return nil
+}
+
+// takeOver is workloads' Keep, and Stay after a reboot.
+func (h *host) takeOver(s *session) {
+	p := &h.place
+	if p.state == reserved && !s.Cold { // it was killed before Accept
+		p.state, p.epoch = running, p.epoch+1
+		h.bury()
+		if h.w.services {
+			h.follower.ended(false)
+		}
+	}
+	if h.w.services {
+		h.follower.apply(restart.MovedIn{Crashed: !s.Cold && (s.Nothing || p.tree.crashed())})
+	}
 }
 
 // mine says whether the place is that session's.
@@ -240,6 +260,12 @@ func (h *host) leave(s *session, t *tree) {
 	if !h.mine(s) {
 		return
 	}
+	if s.Kept && t.alive {
+		t.fenced, t.frozen = true, true
+		p.state, p.id, p.role = fenced, "", ""
+		p.epoch++
+		return
+	}
 	if s.Final == migration.Stopped && t.alive {
 		t.fenced, t.stopped, t.frozen = true, true, false
 		p.state, p.id, p.role, p.hold = fenced, "", "", nil
@@ -292,6 +318,9 @@ func (h *host) actTarget(s *session, op rules.Op) error {
 		return h.accept(s, t)
 	case rules.SeeAlive:
 		if !t.alive {
+			if t.crashed() {
+				h.examine(s)
+			}
 			s.Passed(t.code, t.signal)
 		}
 	case rules.Refuse:
@@ -303,7 +332,10 @@ func (h *host) actTarget(s *session, op rules.Op) error {
 		s.settledBy = true
 		s.Filling = nil
 	case rules.Kill:
-		t.alive, t.signal = false, 9
+		if t.alive {
+			t.alive, t.signal = false, 9
+		}
+		h.examine(s)
 	}
 	return nil
 }
@@ -325,7 +357,7 @@ func (h *host) reserve(s *session) error {
 	}
 	h.disk.receives()
 	*p = place{state: reserved, epoch: s.req.Epoch, id: s.Migration, role: s.Role, boot: h.boot, keeper: true}
-	p.restart.InProbation, p.cold = h.w.policy != "", s.Cold
+	p.restart.InProbation, p.cold = h.w.services && !h.w.isUnit, s.Cold
 	return nil
 }
 
@@ -344,8 +376,9 @@ func (h *host) letRun(s *session, t *tree) error {
 	}
 	k.decided, k.criu = migration.Commit, false
 	t.asleep = false
-	if h.w.state.Workloads[name].Owner == h.name {
+	if h.w.state.Workloads[name].Owner == h.name && h.w.ids%3 != 0 { // else it has no clients yet
 		h.writes()
+		h.disk.changed, h.w.check.wrote[s.Migration] = true, true
 	}
 	if w := h.w; len(w.state.Workloads[name].Spec.Shared()) > 0 {
 		for _, other := range w.hosts {

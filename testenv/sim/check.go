@@ -19,6 +19,7 @@ type checker struct {
 	excuse   string                // why the last copy may be gone without a rule being broken
 	finished bool                  // the tree has ended by itself, so it must not run again
 	held     map[migration.ID]bool // the migrations whose target has reported a restored tree
+	wrote    map[migration.ID]bool // those whose tree has written on the target
 	// crashHidden is a migration whose target said that the tree lives, because it had not noticed its crash yet.
 	crashHidden migration.ID
 }
@@ -165,6 +166,9 @@ func (ck *checker) afterChange(before record.Workload, verdicts [4]migration.Ver
 			if w.state.Migrations[id(i+1)].Options.IsCold() {
 				ck.coldReclaim(w.hostOf(now.Owner))
 			}
+			if err := safety.WritesKept(ck.wrote[id(i+1)], len(w.state.Migrations[id(i+1)].Resolutions) > 0); err != nil {
+				ck.breaks("%s: %v", id(i+1), err)
+			}
 			ck.reclaimed(w.hostOf(now.Owner))
 		}
 	}
@@ -176,6 +180,9 @@ func (ck *checker) afterChange(before record.Workload, verdicts [4]migration.Ver
 		s, t := w.hostOf(m.Target).session(m.ID), w.hostOf(m.Target).place.tree
 		if ck.crashHidden == m.ID || s != nil && !s.Gone && t != nil && !t.alive {
 			ck.excuse = "it crashed just when probation ended, before its host saw it"
+		}
+		if m.Crash.Code != "" {
+			ck.excuse = "it has died on the target, whose files may be the newest"
 		}
 		if t != nil && t.alive && !t.filled {
 			ck.breaks("%v", safety.SourceKept(true, false))

@@ -96,7 +96,7 @@ type Coverage struct {
 	Schedules int
 	cells     [11][faults]int
 	ops       [64][manners]int
-	ends      [3]int // DONE, ROLLED_BACK after an abort, after a reclaim
+	ends      [4]int // DONE, ROLLED_BACK after an abort, after a reclaim, DONE after a crash
 	protected int    // schedules with a protected workload
 	tried     [attempts]int
 	turns     [turns]int
@@ -134,6 +134,9 @@ func (w *world) end() {
 		switch m := w.state.Migrations[id(i)]; m.Verdict() {
 		case migration.Commit:
 			w.cover.ends[0]++
+			if m.Crash.Code != "" {
+				w.cover.ends[3]++
+			}
 		case migration.Abort:
 			w.cover.ends[1]++
 		case migration.Reclaim:
@@ -169,7 +172,7 @@ func (c *Coverage) Add(o *Coverage) {
 
 // Print writes two tables: phases by failure, and ops by kind of interruption.
 func (c *Coverage) Print(out io.Writer) {
-	fmt.Fprintf(out, "%d schedules; migrations ended: %d DONE, %d aborted, %d reclaimed\n\n", c.Schedules, c.ends[0], c.ends[1], c.ends[2])
+	fmt.Fprintf(out, "%d schedules; migrations ended: %d DONE (%d after a crash), %d aborted, %d reclaimed\n\n", c.Schedules, c.ends[0], c.ends[3], c.ends[1], c.ends[2])
 	t := tabwriter.NewWriter(out, 0, 0, 1, ' ', tabwriter.AlignRight)
 	fmt.Fprint(t, "failure\t")
 	for _, p := range phases {
@@ -216,7 +219,7 @@ func (c *Coverage) Missed() (all []string) {
 			all = append(all, "somebody dies at "+op.String())
 		}
 	}
-	for i, what := range []string{"DONE", "aborted", "reclaimed"} {
+	for i, what := range []string{"DONE", "aborted", "reclaimed", "DONE after a crash"} {
 		if c.ends[i] == 0 {
 			all = append(all, "a migration that ends "+what)
 		}

@@ -8,6 +8,8 @@
 // check.go applies internal/model/safety after every op. At the end all faults are fixed, and every migration must
 // finish. A run also fails if a possible fault never occurred in some phase.
 //
+// Most trees write to their files as soon as they run on a target. No RECLAIM may discard that, unless a person decides.
+//
 // All choices go through choices.draw, where 0 means no fault. shrink.go minimizes a failing tape by zeroing and
 // removing choices. The tapes in testdata are replayed as tests.
 //

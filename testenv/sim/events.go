@@ -95,6 +95,9 @@ func (h *host) sees(s *session) func() {
 	case s.Filling != nil && (s.Gone || t != nil && t.filled):
 		return func() {
 			s.Filling = nil
+			if h.mine(s) && h.disk.safe {
+				s.Files = workerapi.FilesFlushed
+			}
 			h.w.net.tell(s)
 		}
 	case s.Filling != nil && t != nil && !t.filled && t.filler && !t.asleep:

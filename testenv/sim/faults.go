@@ -315,8 +315,8 @@ func (w *world) operatorAborts() {
 	}
 }
 
-// operatorResolves is drover resolve of a migration whose source could go on, on files that have changed since: it
-// does, or is given up.
+// operatorResolves is drover resolve of a migration whose tree has ended on the target, and that cannot tell which host
+// is right: the source goes on, or is given up.
 func (w *world) operatorResolves() {
 	m, ok := w.move()
 	if !ok {
@@ -339,6 +339,10 @@ func (w *world) operatorResolves() {
 	switch t := w.hostOf(m.Source).place.tree; {
 	case r.Decision == api.SourceIsDead:
 		w.check.excuse = "somebody has given it up"
+		if h := w.hostOf(m.Target); target.Some { // as the choice demands, the person has repaired the files there
+			h.disk.files, h.disk.safe = true, true
+			h.writes()
+		}
 	case t != nil:
 		t.decided = true
 	}

@@ -14,6 +14,8 @@ type disk struct {
 	safe  bool // they have been written to the disk
 	aside bool // files of the host's own are set aside for them
 
+	changed bool // the tree that has come with them has written to them
+
 	version int // of a service's files, 0 if it has none
 }
 
@@ -30,9 +32,23 @@ func (d *disk) cut() {
 	}
 }
 
-// unsynced says whether the files of a tree that was released are still to be written.
+// state is what a target says of its files once nobody flushes them any more.
+func (d *disk) state() workerapi.FilesState {
+	if d.files && d.safe {
+		return workerapi.FilesFlushed
+	}
+	return workerapi.FilesIncomplete
+}
+
+// examine is the search for changes in the files of a tree that has ended. Shared ones cannot be examined.
+func (h *host) examine(s *session) {
+	s.Unchanged = h.mine(s) && !h.disk.changed && len(h.w.state.Workloads[name].Spec.Shared()) == 0
+}
+
+// unsynced says whether the files of a tree that was released, or killed after COMMIT, are still to be written.
 func (h *host) unsynced(s *session) bool {
-	return s.Role == migration.Target && s.Step == workerapi.StepReleased && h.mine(s) && h.disk.files && !h.disk.safe
+	flushes := s.Step == workerapi.StepReleased || s.Step == workerapi.StepFailed && s.Gone && s.Filling != nil
+	return s.Role == migration.Target && flushes && h.mine(s) && h.disk.files && !h.disk.safe
 }
 
 // owns says whether the workload has a place on the host. Of a tree that has died with the host its migration's verdict
@@ -49,7 +65,7 @@ func (h *host) owns() bool {
 	case p.role == migration.Target:
 		return m.Verdict() == migration.Commit
 	}
-	return m.Verdict() != migration.Commit || final == migration.Stopped
+	return m.Verdict() != migration.Commit || final == migration.Stopped || m.KeepsSource()
 }
 
 func (ck *checker) disks() (all [3]safety.Disk) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -63,6 +64,11 @@ type tree struct {
 
 func (t *tree) runs() bool {
 	return t.alive && !t.frozen && !t.seized && !t.asleep && !t.stopped
+}
+
+// crashed says whether the tree is known to have ended with a failure.
+func (t *tree) crashed() bool {
+	return t != nil && !t.alive && (t.signal != 0 || t.code != nil && *t.code != 0)
 }
 
 // whole says whether the place's copy can run with all that it had. One that waits for a CRIU that has died never will.
@@ -176,7 +182,6 @@ func (h *host) workerStarts() {
 	h.worker = true
 	h.lives++
 	h.w.say(h.name, "the worker starts, boot %d", h.boot)
-	h.reconcile()
 	h.newestEpoch = 0
 	records, err := h.journal.load()
 	if err == nil {
@@ -186,12 +191,17 @@ func (h *host) workerStarts() {
 		h.w.check.breaks("the journal of %s cannot be read: %v", h.name, err)
 		return
 	}
+	h.reconcile()
 	h.takeUpNext()
 }
 
 // reconcile is what a starting worker does about the workload, as in worker/internal/workloads/startup.
 func (h *host) reconcile() {
 	p := &h.place
+	mayHaveRun := func(past *rules.Past) bool { return past.Req.Migration == p.id && past.MayHaveRun() }
+	if p.state == reserved && p.boot != h.boot && slices.ContainsFunc(h.pasts, mayHaveRun) {
+		p.state, p.epoch = running, p.epoch+1
+	}
 	if h.w.services {
 		h.follower.reconcileService()
 	}
@@ -248,6 +258,9 @@ func (h *host) takeUp(s *session, p *rules.Past) {
 	s.Session = up.Session
 	if t := h.place.tree; found.Tree && s.Role == migration.Target && t != nil && !t.filled && t.alive {
 		s.Filling = fillingNow
+	}
+	if !found.Tree && p.MayHaveRun() && h.mine(s) {
+		s.Files = h.disk.state()
 	}
 	if s.Role == migration.Source && s.Holds && s.FrozenAt.IsZero() {
 		s.Frozen(h.clock())

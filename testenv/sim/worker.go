@@ -105,6 +105,9 @@ func (h *host) called(m *message) {
 	case drive.Decide:
 		h.decide(s, m, m.action.Verdict, m.action.Epoch)
 	case drive.Confirm:
+		if m.action.Keep && s.act == nil {
+			_ = s.Keep(m.action.Epoch) // it refuses only what the confirmation refuses too
+		}
 		h.confirm(s, m, m.action.Epoch)
 	default:
 		if t := h.place.tree; s.Role == migration.Target && s.now().Alive && t != nil && !t.alive {

@@ -80,7 +80,7 @@ func spec() workload.Spec {
 // newWorld makes a world in which nothing has happened.
 func newWorld(c choices, cover *Coverage, tracing bool) *world {
 	w := &world{choices: c, cover: cover, tracing: tracing, state: basis.Clone()}
-	w.net.w, w.inject.w, w.check = w, w, checker{w: w, held: map[migration.ID]bool{}}
+	w.net.w, w.inject.w, w.check = w, w, checker{w: w, held: map[migration.ID]bool{}, wrote: map[migration.ID]bool{}}
 	for i, n := range []string{"a", "b", "c"} {
 		h := &host{w: w, name: n, up: true, worker: true, ready: true, boot: 1, index: i}
 		h.journal.h, h.follower.h = h, h

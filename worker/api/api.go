@@ -298,8 +298,28 @@ type SessionState struct {
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Filling is a target's fill progress, or nil once complete. The migration must not be confirmed before then.
 	Filling *Filling `json:"filling,omitempty"`
+	// Unchanged is true on a target whose tree has ended, if neither that tree nor another member of its set has changed
+	// a file that outlasts it, or can still do so. False proves nothing.
+	Unchanged bool `json:"unchanged,omitempty" since:"10"`
+	// Files says what a target has of the tree's files. It is "" until they are flushed, and if it has none of them.
+	Files FilesState `json:"files,omitempty" since:"10"`
 	// Pause lists what this host has done while the tree was paused. It is empty after a restart of the worker.
 	Pause []PauseStep `json:"pause,omitempty" since:"9"`
+}
+
+// FilesState says whether a target's files are fit to start the program on.
+type FilesState string
+
+const (
+	FilesFlushed    FilesState = "flushed"    // all that has arrived is on the disks
+	FilesIncomplete FilesState = "incomplete" // the target has files, but some may be missing or damaged
+	FilesMissing    FilesState = "missing"    // a whole volume is gone, and the host's own files may be in its place
+)
+
+// FilesOnDisk reports whether a target has all of the tree's files on its disks. A worker before format 10 says so only
+// by no longer filling a released tree.
+func (s SessionState) FilesOnDisk() bool {
+	return s.Files == FilesFlushed || s.Files == "" && s.Role == migration.Target && s.Step == StepReleased && s.Filling == nil
 }
 
 // Filling is how much of a tree's private memory is in place, in bytes.

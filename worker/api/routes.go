@@ -56,6 +56,12 @@ type Calls interface {
 	// Examine is Inspect for the running tree that spec would adopt. It changes nothing.
 	Examine(ctx context.Context, spec workload.Spec) (Inventory, error)
 
+	// Calls for migrations.
+
+	// KeepSource makes the next Confirm of a committed source keep its tree, frozen and fenced, for
+	// migration.KeepSourceFor. A restart of the worker forgets it.
+	KeepSource(ctx context.Context, id migration.ID, epoch migration.Epoch) error
+
 	// Calls for running a command, or copying files, in a workload.
 
 	// Exec starts the command, and returns the stream that carries its input, output and exit code (internal/execwire).
@@ -251,6 +257,10 @@ var (
 		func(w Calls, ctx context.Context, id migration.ID, in verdictCall) (SessionState, error) {
 			return w.Confirm(ctx, id, in.Epoch)
 		})
+	callKeepSource = call.NameBodyNoReply(row("POST /v1/sessions/{id}/keep-source"),
+		func(w Calls, ctx context.Context, id migration.ID, in verdictCall) error {
+			return w.KeepSource(ctx, id, in.Epoch)
+		})
 	callSetBandwidth = call.NameBodyNoReply(row("POST /v1/sessions/{id}/bandwidth"),
 		func(w Calls, ctx context.Context, id migration.ID, in bandwidthCall) error {
 			return w.SetBandwidth(ctx, id, in.BytesPerSecond)
@@ -431,6 +441,10 @@ func (c client) VerifyOffsite(ctx context.Context, name string, at PointRef, pro
 
 func (c client) PointFiles(ctx context.Context, name string, from PointRef, q FilesQuery, send func(FilesPiece) error) error {
 	return callPointFiles(ctx, c.http, pointCall{name, from, q}, send)
+}
+
+func (c client) KeepSource(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
+	return callKeepSource(ctx, c.http, id, verdictCall{Epoch: epoch})
 }
 
 func (c client) VerifyPoints(ctx context.Context, name string, req VerifyRequest) (Verified, error) {

@@ -195,7 +195,7 @@ func (p *presence) Copies(name, owner string) (out []api.Copy) {
 	defer p.mu.Unlock()
 	for host, st := range p.trees[name] {
 		if host != owner {
-			out = append(out, api.Copy{Host: host, State: st.State, Epoch: st.Epoch})
+			out = append(out, api.Copy{Host: host, State: st.State, Epoch: st.Epoch, KeptUntil: st.KeptUntil})
 		}
 	}
 	slices.SortFunc(out, func(a, b api.Copy) int { return strings.Compare(a.Host, b.Host) })

@@ -132,6 +132,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	rc.lifecycle.Revise(outdated)
 	rc.updates.Finish(ahead)
 	rc.moves.EndOrphanSessions(host, hb)
+	rc.moves.RemoveExpiredSources(name, hb, now)
 	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // bounded even if a heartbeat repeats a workload
 }
 

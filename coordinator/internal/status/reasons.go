@@ -119,6 +119,9 @@ func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.R
 	if !m.Phase.Final() {
 		all = append(all, waits...)
 	}
+	if crash := m.Crashed(); crash.Code != "" {
+		all = append(all, crash)
+	}
 	if why := m.Why(); why.Code != "" {
 		if why.Command == "" {
 			why = why.WithCommand("to try again: drover migrate %s --to %s", m.Workload, m.Target)

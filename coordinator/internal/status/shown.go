@@ -59,6 +59,9 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 // WhyCopyLeft says that a host has a fenced copy of another host's workload. The copy gets a Since, which makes it a
 // warning, unless only live moves separate it from the present tree. Those leave a copy only if they are asked to.
 func WhyCopyLeft(w record.Workload, left api.Copy) reason.Reason {
+	if !left.KeptUntil.IsZero() {
+		return whyCopyKept(w, left)
+	}
 	why := reason.New(reason.CopyLeft, "a stopped copy of %s uses memory on %s, and keeps it from moving there", w.Name, left.Host).
 		WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host)
 	if r := w.Recovery.Stands(); r != nil && left.Epoch <= r.Epoch {
@@ -66,6 +69,16 @@ func WhyCopyLeft(w record.Workload, left api.Copy) reason.Reason {
 	} else if left.Epoch < w.Line {
 		why.Since = w.Since
 	}
+	return why
+}
+
+// whyCopyKept says that a move has kept its source, because the tree has died on the target.
+func whyCopyKept(w record.Workload, left api.Copy) reason.Reason {
+	why := reason.New(reason.CopyLeft, "%s died just after its move from %s, which keeps a frozen copy for a day; "+
+		"to go back to that, and lose all that was written since the move: drover stop %[1]s, then drover continue %[1]s --host %[2]s --force",
+		w.Name, left.Host).
+		WithCommand("to free its memory sooner, or to move there: drover rm %s --host %s", w.Name, left.Host)
+	why.Since, why.Until = left.KeptUntil.Add(-migration.KeepSourceFor), left.KeptUntil
 	return why
 }
 

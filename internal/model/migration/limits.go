@@ -13,3 +13,6 @@ const (
 	DefaultDeadline = 30 * time.Minute // from admission to the verdict
 	MaxDeadline     = 7 * 24 * time.Hour
 )
+
+// KeepSourceFor is how long a move keeps its frozen source if the target's copy has died and cannot be reclaimed.
+const KeepSourceFor = 24 * time.Hour

@@ -135,8 +135,8 @@ func (s State) orderedEnd(at time.Time) workload.End {
 	return end
 }
 
-// restartAfterLateStop schedules another tree for one that obeyed a stop only after that was given up.
-// It returns the corrected end.
+// restartAfterLateStop schedules another tree for one that has ended with State.StopPending. It returns the corrected
+// end.
 func (s *State) restartAfterLateStop(end workload.End) workload.End {
 	if !end.Failed() || s.Exit.Ordinary(syscall.SIGTERM) {
 		end = workload.End{Cause: workload.Restarted, At: end.At}

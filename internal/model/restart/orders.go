@@ -87,14 +87,39 @@ func (PolicyChanged) next(s State) (State, Action) {
 }
 
 // MovedIn says that a migration to this host has ended, and the workload stays. It leads to Save.
-type MovedIn struct{}
+type MovedIn struct {
+	// Crashed says that the tree has died in its probation. The move may be the cause, so another tree is started once,
+	// whatever the restart policy.
+	Crashed bool
+}
 
-func (MovedIn) next(s State) (State, Action) {
-	if s.MovingIn && !s.StaysDown {
+func (e MovedIn) next(s State) (State, Action) {
+	if s.MovingIn && !s.StaysDown && !s.Rebooted { // after a boot it may have been recovered elsewhere, so it asks
 		s.RequestRearm()
 	}
 	s.MovingIn, s.WasArmed, s.InProbation = false, false, false
+	if e.Crashed && s.StopReason == "" && !s.StaysDown {
+		s.restartOnce()
+	}
 	return s, Save
+}
+
+// restartOnce schedules another tree for one that has died, even if its end is not recorded yet.
+func (s *State) restartOnce() {
+	switch {
+	case !s.HasEnded():
+		s.StopPending = true
+		return
+	case s.Rebooted:
+		s.AsksToStart = true
+	case s.Tree == workload.Lost: // the host is shutting down, and its next boot decides
+		return
+	case s.Managed:
+		s.StartDue = true
+	case !s.Armed():
+		s.StopReason, s.RestartOrdered = ByOrder, true
+	}
+	s.setRestarting(true)
 }
 
 // MovedOn says that the workload of an ended tree lives on another host. It leads to Save.

@@ -27,7 +27,8 @@ type State struct {
 	// RestartOrdered says that the workload starts again whatever its policy, with NextSpec unless that is nil.
 	RestartOrdered bool
 	NextSpec       *workload.Spec
-	// StopPending says that an order or a cold move has told the tree to stop, and has failed because it lived on.
+	// StopPending says that another tree follows the end of this one. An order or a cold move has told it to stop, and has
+	// failed because it lived on; or it has died in probation, and that is not recorded yet.
 	StopPending bool
 
 	Delay       time.Duration // between End and the restart of a command
@@ -80,12 +81,17 @@ func (s State) Armed() bool {
 		return false
 	case !s.Managed:
 		byPolicy := s.StopReason == "" && s.End != nil && s.Policy.After(s.End.Cause)
-		return s.Tree == workload.Exited && !s.Rebooted && (s.RestartOrdered || byPolicy)
+		return s.Tree == workload.Exited && !s.Rebooted && (s.RestartOrdered || byPolicy || s.crashedInProbation())
 	case s.PinExpired():
 		return false
 	}
 	awaitsVerdict := s.MovingIn && !s.Rebooted || s.MovingOut && s.Rebooted // the verdict may rearm the service
 	return !s.Disarmed || s.RearmDue || awaitsVerdict && !s.StaysDown
+}
+
+// crashedInProbation reports whether the end of the migration will restart a command, should it stay; see MovedIn.
+func (s State) crashedInProbation() bool {
+	return s.InProbation && s.StopReason == "" && s.Exit.Known && (s.Exit.Code != 0 || s.Exit.Signal != 0)
 }
 
 // PinExpired reports whether the host of a pinned service has gone down. The workload may have been recovered elsewhere

@@ -8,6 +8,7 @@
 //   - At most one copy runs, and only on the recorded owner. The last complete copy is never destroyed.
 //   - A verdict stands. Epochs increase, and nobody acts on an old one.
 //   - COMMIT requires a complete, held copy. The source ends only after probation, with all memory in place.
+//   - RECLAIM discards nothing that the target has written to its files, unless a person decides so.
 //   - Once all faults are repaired, every migration ends with one running copy.
 //
 // # Recovery
@@ -25,7 +26,7 @@
 //
 //   - Only the owner can start the workload, now or at its next boot.
 //   - A workload is not taken from a host that may undo its end, unless that host was declared off.
-//   - A new tree finds the newest files. Only a verdict goes back to older ones.
+//   - A new tree finds the newest files. Only a person's decision goes back to older ones.
 //   - Once all faults are repaired, a service that nobody has stopped runs on its owner under supervision, and the
 //     record says so.
 package safety

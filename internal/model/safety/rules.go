@@ -127,6 +127,15 @@ func SourceKept(probationOver, filled bool) error {
 	return nil
 }
 
+// WritesKept checks that a rollback discards no write that a client may have been told of. discarded says that a copy
+// on the target had changed its files, and vouched that a person has decided to go back all the same.
+func WritesKept(discarded, vouched bool) error {
+	if discarded && !vouched {
+		return fmt.Errorf("a rollback discards what the target has written")
+	}
+	return nil
+}
+
 // NoneStarts checks that only the owner's service manager can start the workload's program. armed lists the hosts whose
 // manager can.
 func NoneStarts(armed []string, owner string) error {

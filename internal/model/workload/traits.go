@@ -53,7 +53,7 @@ type Traits struct {
 	// Transient says that the workload exists only for one move, and is removed afterwards.
 	Transient bool
 	// DurableAtVerdict says that the workload's volumes are on the target's disks before a move's verdict, and that its
-	// manager can start it on them. If its tree dies there in probation, going back would lose acknowledged writes.
+	// manager may start it on them as soon as its tree has ended.
 	DurableAtVerdict bool
 	// Apart says that the tree is a drill's copy of an adopted tree. It has a network and mounts of its own, and no manager.
 	Apart bool

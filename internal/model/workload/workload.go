@@ -120,6 +120,15 @@ func (s Spec) Shared() []string {
 // Carried returns the directories of the volumes whose files move with the tree.
 func (s Spec) Carried() []string { return s.dirs(false) }
 
+// KeepsFiles reports whether the tree can write files that outlast it: volumes, claims, or a root of its own. Its output
+// does not count. Nor does the writable layer of a pod's container, which every restart discards.
+func (s Spec) KeepsFiles() bool {
+	if s.Pod != nil {
+		return len(s.Volumes)+len(s.Pod.Claims)+len(s.Pod.Copies) > 0
+	}
+	return len(s.Volumes) > 0 || s.Traits().OwnRoot
+}
+
 func (s Spec) dirs(shared bool) (dirs []string) {
 	for _, v := range s.Volumes {
 		if v.Shared == shared {
@@ -194,6 +203,8 @@ type Status struct {
 	// Abandoned is set for a migration's source whose workload has moved on to a later epoch without it. A rollback
 	// then fences the tree instead of resuming it.
 	Abandoned bool `json:"abandoned,omitempty" since:"3"`
+	// KeptUntil is set for a fenced tree that a move has kept because its copy on the target died. It is removed then.
+	KeptUntil time.Time `json:"kept_until,omitzero" since:"10"`
 	// Restartable is set if the tree has ended and its host is free to start another.
 	Restartable bool `json:"restartable,omitempty" since:"3"`
 	// End says how the tree has ended, and Last how the one before it did. An older worker reports neither.

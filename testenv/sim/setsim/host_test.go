@@ -23,6 +23,8 @@ type part struct {
 	granted     bool
 	alive, runs bool // its tree
 	wasHeld     bool
+	wrote       bool // target: its tree has written to its files
+	unchanged   bool // target: it has ended, and was found not to have
 
 	// A verdict or a confirmation that is being carried out.
 	program rules.Program
@@ -35,8 +37,16 @@ type reply struct {
 	err   error
 }
 
-func (p *part) reply() reply {
+// report is a session's state, with what a target knows of the files of the whole set.
+func (w *world) report(p *part) reply {
 	st := p.session.SessionState
+	st.Unchanged = st.Role == migration.Target && p.session.Gone && !slices.ContainsFunc(w.members, func(m *member) bool {
+		other := m.parts[migration.Target]
+		return m.keepsFiles && !other.unchanged && (other.session == nil || !other.session.NeverRan)
+	})
+	if st.Role == migration.Target && p.wasHeld && st.Verdict == migration.Commit { // package sim has files that are not flushed
+		st.Files = workerapi.FilesFlushed
+	}
 	return reply{state: &st}
 }
 
@@ -58,23 +68,23 @@ func (w *world) called(m *member, a drive.Action, answer func(reply)) {
 		answer(reply{err: err})
 	case a.Do == drive.Decide:
 		program, err := p.session.Decide(a.Verdict, a.Epoch)
-		p.begin(program, a.Verdict, err, answer)
+		w.begin(p, program, a.Verdict, err, answer)
 	case a.Do == drive.Confirm:
 		program, err := p.session.Confirm(a.Epoch)
-		p.begin(program, migration.Commit, err, answer)
+		w.begin(p, program, migration.Commit, err, answer)
 	default:
-		answer(p.reply())
+		answer(w.report(p))
 	}
 }
 
-func (p *part) begin(program rules.Program, v migration.Verdict, err error, answer func(reply)) {
+func (w *world) begin(p *part, program rules.Program, v migration.Verdict, err error, answer func(reply)) {
 	switch {
 	case len(p.program) > 0:
 		answer(reply{err: errs.New(errs.Conflict, "it is busy")})
 	case err != nil:
 		answer(reply{err: err})
 	case len(program) == 0:
-		answer(p.reply())
+		answer(w.report(p))
 	default:
 		p.program, p.verdict, p.then = program, v, answer
 	}
@@ -93,7 +103,7 @@ func (w *world) ask(m *member, role migration.Role) {
 	w.net = append(w.net, message{arrive: func() {
 		if v, epoch, _ := p.session.Learn(phase); v != migration.Undecided {
 			program, err := p.session.Decide(v, epoch)
-			p.begin(program, v, err, func(reply) {})
+			w.begin(p, program, v, err, func(reply) {})
 		}
 	}})
 }
@@ -108,6 +118,10 @@ func (w *world) work(m *member, role migration.Role) {
 	switch source := role == migration.Source; {
 	case len(p.program) > 0:
 		w.operate(m, role)
+	case !source && p.runs && m.keepsFiles && !p.wrote && w.IntN(8) == 0:
+		w.say("%s writes on the target", m.name)
+		p.wrote = true
+		return
 	case s == nil || s.Verdict != migration.Undecided:
 		return
 	case source && s.Step == workerapi.StepOpen:
@@ -142,6 +156,8 @@ func (w *world) operate(m *member, role migration.Role) {
 	case rules.LetRun, rules.Thaw:
 		w.say("%s may run on the %s", m.name, role)
 		p.runs = p.alive
+	case rules.Kill:
+		p.alive, p.runs, p.unchanged = false, false, !p.wrote
 	case rules.Discard, rules.EndTree:
 		w.say("%s is ended on the %s", m.name, role)
 		p.alive, p.runs = false, false
@@ -150,13 +166,13 @@ func (w *world) operate(m *member, role migration.Role) {
 		p.session.Passed(nil, 9)
 	}
 	if len(p.program) == 0 {
-		p.then(p.reply())
+		p.then(w.report(p))
 	}
 }
 
 // tell sends a session's state to the driver that follows it.
 func (w *world) tell(m *member, role migration.Role) {
-	side, st := &m.view.Source, m.parts[role].session.SessionState
+	side, st := &m.view.Source, *w.report(m.parts[role]).state
 	if role == migration.Target {
 		side = &m.view.Target
 	}
@@ -169,7 +185,7 @@ func (w *world) tell(m *member, role migration.Role) {
 func (w *world) kill(m *member) {
 	if p := m.parts[migration.Target]; p.runs {
 		w.say("%s is killed on the target", m.name)
-		p.alive, p.runs, m.killed = false, false, true
+		p.alive, p.runs, p.unchanged, m.killed = false, false, !p.wrote, true
 		p.session.Passed(nil, 9)
 		w.tell(m, migration.Target)
 	}

@@ -15,6 +15,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 )
 
@@ -48,6 +49,8 @@ type member struct {
 	parts  map[migration.Role]*part
 	busy   map[string]bool // the driver's slots
 	killed bool            // its tree on the target
+
+	keepsFiles bool
 }
 
 // message is a call, a proposal, an answer or an event that is under way. lost may be nil.
@@ -64,7 +67,7 @@ func TestWhateverGoesWrongAllOfASetMoveOrNone(t *testing.T) {
 		ends[end]++
 	}
 	t.Log(ends)
-	for _, end := range []string{"commit", "abort", "reclaim", "parted"} {
+	for _, end := range []string{"commit", "abort", "reclaim", "parted", "crashed"} {
 		if ends[end] == 0 {
 			t.Errorf("no schedule ended as %q", end)
 		}
@@ -78,8 +81,13 @@ func newWorld(seed uint64) *world {
 	w.state.Hosts["a"], w.state.Hosts["b"] = record.Host{Name: "a"}, record.Host{Name: "b"}
 	var all []record.Admit
 	for _, name := range names {
-		w.state.Workloads[name] = record.Workload{Name: name, Spec: workload.Spec{Name: name}, Owner: "a", Epoch: 1, Life: record.Started}
+		spec := workload.Spec{Name: name}
+		if w.IntN(3) == 0 {
+			spec.Volumes = []workload.Volume{{Host: "/srv/" + name}}
+		}
+		w.state.Workloads[name] = record.Workload{Name: name, Spec: spec, Owner: "a", Epoch: 1, Life: record.Started}
 		m := &member{name: name, id: migration.ID(name), parts: map[migration.Role]*part{migration.Source: {alive: true, runs: true}, migration.Target: {}}}
+		m.keepsFiles = spec.KeepsFiles()
 		w.members = append(w.members, m)
 		all = append(all, record.Admit{
 			Migration: m.id, Workload: name, Source: "a", Target: "b", Epoch: 1, SourceBoot: "0", TargetBoot: "0", Deadline: w.now.Add(10 * time.Minute),
@@ -244,6 +252,8 @@ func (w *world) check() {
 		switch {
 		case source.runs && target.runs:
 			w.breaks("%s runs twice", m.name)
+		case safety.WritesKept(at.Verdict() == migration.Reclaim && target.wrote, false) != nil:
+			w.breaks("the rollback of %s discards what it has written", m.name)
 		case at.Entered(migration.Frozen).IsZero() != first.Entered(migration.Frozen).IsZero():
 			w.breaks("only one of web and %s may freeze", m.name)
 		case at.Verdict() == migration.Commit && !target.wasHeld:
@@ -265,10 +275,13 @@ func (w *world) checkEnd() (end string) {
 		if at.Verdict() != w.state.Migrations["web"].Verdict() {
 			end = "parted"
 		}
+		if end == "commit" && at.Crash.Code != "" {
+			end = "crashed"
+		}
 		if w.state.Workloads[m.name].Owner == "b" {
 			role = migration.Target
 		}
-		if excused := w.hosts[role].boot > 0 || role == migration.Target && m.killed; !m.parts[role].runs && !excused {
+		if excused := w.hosts[role].boot > 0 || role == migration.Target && (m.killed || at.Crash.Code != ""); !m.parts[role].runs && !excused {
 			w.breaks("%s does not run on its owner, the %s", m.name, role)
 		}
 	}

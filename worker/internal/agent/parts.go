@@ -6,6 +6,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/engine/track"
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor"
@@ -15,6 +16,8 @@ import (
 	"drover/worker/internal/network/peers"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads"
+	"drover/worker/journal"
+	"drover/worker/session/rules"
 )
 
 // makeParts creates the components that Config.Parts leaves nil.
@@ -40,7 +43,8 @@ func (a *Agent) makeParts() error {
 			Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
-			OnExit: func(st workload.Status) { a.guard.TreeEnded(st.Name) },
+			MayHaveRun: mayHaveRun(a.past),
+			OnExit:     func(st workload.Status) { a.guard.TreeEnded(st.Name) },
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},
@@ -94,4 +98,15 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 		}
 		return track.NewHash(source.Tree())
 	}, a.log), nil
+}
+
+// mayHaveRun lists the unfinished live moves to this host that have had COMMIT.
+func mayHaveRun(past []journal.Record) (ids []migration.ID) {
+	sessions, _ := rules.Replay(past) // Recover reports a journal that cannot be read
+	for _, p := range sessions {
+		if p.MayHaveRun() {
+			ids = append(ids, p.Req.Migration)
+		}
+	}
+	return ids
 }

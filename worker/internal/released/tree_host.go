@@ -129,3 +129,5 @@ func (a foreignHost) Reclaimed(ctx context.Context, id migration.ID, epoch migra
 	}
 	return nil
 }
+
+func (foreignHost) Remnants() tree.Remnants { return tree.NoRemnants{} }

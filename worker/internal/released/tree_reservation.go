@@ -185,3 +185,7 @@ func (a foreignReservation) InMemory() int64 {
 	}
 	return 0
 }
+
+func (a foreignReservation) Kill(ctx context.Context) error {
+	return a.Engine().Kill(ctx, engine.Tree{Cgroup: a.Cgroup()})
+}

@@ -279,3 +279,12 @@ func (a foreignSource) Resume(ctx context.Context, epoch migration.Epoch) error 
 	}
 	return a.Return(ctx, epoch)
 }
+
+func (a foreignSource) Keep(ctx context.Context, _ string) error {
+	if hold := a.Hold(); hold != nil { // the release cannot keep a hold
+		if _, err := hold.Commit(ctx); err != nil {
+			return err
+		}
+	}
+	return a.Leave(ctx, migration.Dead)
+}

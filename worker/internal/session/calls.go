@@ -9,6 +9,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/session/rules"
 )
 
 // Session implements workerapi.Worker.
@@ -74,6 +75,21 @@ func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration
 		return workerapi.SessionState{}, err
 	}
 	return s.state(), nil
+}
+
+// KeepSource implements workerapi.Calls.
+func (r *Registry) KeepSource(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
+	s, err := r.findForCall(ctx, id)
+	if err != nil {
+		return err
+	}
+	_, free, err := s.beginAction(ctx)
+	if err != nil {
+		return err
+	}
+	defer free()
+	s.update(func(st *rules.Session) { err = st.Keep(epoch) })
+	return err
 }
 
 // SetBandwidth implements workerapi.Worker.

@@ -179,3 +179,7 @@ func (c *coldSource) sendLastFiles(ctx context.Context) error {
 	}
 	return c.src.files.sendLast(ctx, mirror.Still, time.Now())
 }
+
+func (*coldSource) keep(context.Context) error {
+	return errs.New(errs.Failed, "a cold move has no processes to keep")
+}

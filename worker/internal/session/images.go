@@ -51,6 +51,9 @@ func (r *Registry) sweepImages() error {
 		if s, err := r.find(migration.ID(filepath.Base(dir)[1:])); err == nil && !s.over() && !s.snapshot().Nothing { // a held tree may need them
 			continue
 		}
+		if r.cfg.Trees.Remnants().KeepsImages(dir) {
+			continue
+		}
 		if err := removeImages(dir); err != nil {
 			r.cfg.Log.Error("cannot remove the images of an ended migration", "error", err, "next", errs.NextOf(err))
 		}

@@ -119,7 +119,7 @@ func fillerGone(err error) bool {
 }
 
 // watch polls the filler of a held or running tree until it finishes. If the filler fails before the verdict,
-// the session fails. If it fails later, the tree is killed, so that the still-held source can be reclaimed.
+// the session fails. If it fails later, the tree is killed, and that is a crash in probation.
 //
 // A stalled filler counts as failed. Otherwise the tree and the source would both wait for it forever.
 func (fm *fillMonitor) watch(ctx context.Context, kill func(ctx context.Context, why error) (over bool)) {

@@ -21,7 +21,7 @@ const pollAlive = 100 * time.Millisecond
 const pollEnded = time.Second
 
 // probation watches a released tree until its move is confirmed. The source is still frozen during that time, so if the
-// tree dies here, the verdict RECLAIM can resume it there.
+// tree dies here before it has changed a file, the verdict RECLAIM can resume it there.
 type probation struct {
 	t        *target
 	fill     *fillMonitor
@@ -37,7 +37,7 @@ func (p *probation) begin() {
 }
 
 // watch polls a released tree until its migration ends. If the root crashes, the remaining processes are killed at
-// once. That proves the tree dead and makes a RECLAIM safe.
+// once. That proves the tree dead, and lets its files be examined.
 //
 // An end without an exit status leaves the move waiting for a person. The keeper may only have been slow to tell it, so
 // polling goes on then.
@@ -82,9 +82,22 @@ func (p *probation) checkAlive(ctx context.Context) (alive bool, err error) {
 		if err := p.t.do(ctx, rules.Kill); err != nil {
 			return false, err
 		}
+		p.t.examineFiles(ctx)
 	}
 	p.recordExit(code, signal)
 	return false, nil
+}
+
+// endUnreleased deals with the files of a copy that was killed after COMMIT, because it could not be released. The workload
+// may have to start on them.
+func (p *probation) endUnreleased(ctx context.Context) {
+	if !p.t.snapshot().Gone {
+		return
+	}
+	p.fill.set(tree.Filling{Over: true})
+	p.t.examineFiles(ctx)
+	p.t.update(func(*rules.Session) { p.unsynced = true })
+	go p.syncFiles(p.t.host.ctx)
 }
 
 // recordExit publishes that the released tree's root has exited.
@@ -102,8 +115,8 @@ func (p *probation) recordExit(code *int, signal int) {
 	})
 }
 
-// syncFiles flushes the running tree's files to disk. Until then the session reports the tree as being filled, so that
-// the source and its files are kept. If the flush fails, the tree is killed so that the source can be reclaimed.
+// syncFiles flushes the tree's files to disk. Until then the session reports the tree as being filled, so that
+// the source and its files are kept. If the flush fails, the tree is killed, and the files count as incomplete.
 func (p *probation) syncFiles(ctx context.Context) {
 	begun := time.Now()
 	err := p.t.reservation.Files().Sync(ctx)
@@ -111,15 +124,20 @@ func (p *probation) syncFiles(ctx context.Context) {
 	case ctx.Err() != nil:
 		return // the next worker does it again
 	case err == nil:
-		p.t.update(func(*rules.Session) { p.unsynced = false })
 		p.t.log.Info("the files are on the disk", "took", time.Since(begun))
-		p.t.publish("the files are on the disk", func(*workerapi.SessionState) {})
+		p.t.event("the files are on the disk", func(st *rules.Session) {
+			p.unsynced = false
+			st.Files = cmp.Or(st.Files, workerapi.FilesFlushed)
+		})
 		return
 	}
 	for !p.killIncomplete(ctx, errs.New(errs.KindOf(err), "write the files of %s to the disks of %s: %w", p.t.req.Spec.Name, p.t.host.cfg.Host, err)) {
 		if !wait.Sleep(ctx, pollAlive) {
 			return
 		}
+	}
+	if !p.t.snapshot().Ended() {
+		p.t.publish("the files are incomplete: "+err.Error(), func(st *workerapi.SessionState) { st.Files = workerapi.FilesIncomplete })
 	}
 }
 
@@ -152,6 +170,7 @@ func (p *probation) killIncomplete(ctx context.Context, why error) (over bool) {
 		p.t.log.Error("cannot kill the tree", "error", err)
 		return false
 	}
+	p.t.examineFiles(ctx)
 	p.recordExit(nil, int(unix.SIGKILL))
 	return over
 }

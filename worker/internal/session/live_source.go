@@ -53,6 +53,12 @@ func (l *liveSource) giveBack(ctx context.Context, epoch migration.Epoch) error 
 	return l.src.tree.Return(ctx, epoch)
 }
 
+func (l *liveSource) keep(ctx context.Context) error {
+	l.endWatch(ctx)
+	l.src.resetConnections() // the worker may have died at COMMIT
+	return l.src.tree.Keep(ctx, l.src.dir)
+}
+
 func (l *liveSource) dryRun(ctx context.Context) error { return l.precopy.dryRun(ctx) }
 
 // connect starts tracking dirty pages, opens the stream and creates the parts of a live move.

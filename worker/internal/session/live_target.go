@@ -121,6 +121,8 @@ func (l *liveTarget) do(ctx context.Context, op rules.Op) error {
 		return err
 	case rules.TellReleased:
 		l.probation.begin()
+	case rules.NoteDead:
+		l.probation.endUnreleased(ctx)
 	case rules.Refuse:
 		l.refuse(ctx)
 	case rules.Discard:
@@ -182,6 +184,9 @@ func (l *liveTarget) watchHold(ctx context.Context) {
 
 // letRun lets the tree run, or leaves it stopped as asked.
 func (l *liveTarget) letRun(ctx context.Context) error {
+	if l.t.req.Spec.KeepsFiles() {
+		l.t.heldAt.Pass() // the verdict has usually taken longer
+	}
 	if _, err := l.restore.hold.Commit(ctx); err != nil {
 		return errs.Wrap(err, "release the service")
 	}

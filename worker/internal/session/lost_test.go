@@ -66,10 +66,11 @@ func TestATargetWhoseHostHasRebootedGivesThePlaceBack(t *testing.T) {
 	}
 }
 
-func TestATargetThatFailedIsNotDeadBeforeItIsRemoved(t *testing.T) {
+func TestATargetThatFailedIsNotDeadBeforeItIsKilled(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Held)
 	p.world.Fail("beta:discard", errBroken)
+	p.world.Fail("beta:kill", errBroken)
 	p.beta.LoseHold(name)
 	p.await(p.target, workerapi.StepFailed)
 	release := func() workerapi.SessionState {
@@ -79,11 +80,12 @@ func TestATargetThatFailedIsNotDeadBeforeItIsRemoved(t *testing.T) {
 		return p.state(p.target)
 	}
 	if st := release(); st.NeverRan || st.ExitSignal != 0 {
-		t.Errorf("it cannot be removed, and is said to be dead: %+v", st)
+		t.Errorf("it cannot be killed, and is said to be dead: %+v", st)
 	}
 	p.world.Fail("beta:discard", nil)
+	p.world.Fail("beta:kill", nil)
 	if st := release(); !st.NeverRan {
-		t.Errorf("it has been removed, and is not said to have never run: %+v", st)
+		t.Errorf("it has been killed, and is not said to have never run: %+v", st)
 	}
 	p.reclaimed()
 }

@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
 	"drover/worker/internal/tree"
 	"drover/worker/journal"
 	"drover/worker/session/rules"
@@ -173,6 +174,10 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.Sou
 	switch {
 	case !found.Tree:
 		s.side = gone{s}
+		if p.MayHaveRun() {
+			left := s.host.cfg.Trees.Remnants().Files(p.Req.Migration)
+			s.update(func(st *rules.Session) { st.Files = left })
+		}
 	case p.Req.Role == migration.Source:
 		resumeSource(ctx, s, sourceTree, p, up.Program)
 		return
@@ -268,7 +273,7 @@ func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation,
 	t := newTarget(s)
 	t.reservation = reservation
 	if p.Held != nil {
-		t.pid = p.Held.Pid
+		t.pid, t.heldAt = p.Held.Pid, files.Moment{Wall: p.Held.At, Uptime: p.Held.Uptime}
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
 	t.strategy.resume(ctx, program)
@@ -288,7 +293,14 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	case rules.TellHeld, rules.TellReleased: // a cold move's program has served here
 		g.publishStep(op, g.recoveryNote)
 		return nil
+	case rules.DropImages: // the images have gone with the host's memory
+		return g.host.cfg.Trees.Remnants().Stay(ctx, g.req.Migration)
 	case rules.Discard, rules.Leave:
+		if g.mayHaveWritten() {
+			if err := g.host.cfg.Trees.Remnants().SetAside(ctx, g.req.Migration); err != nil {
+				return err
+			}
+		}
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)
 	case rules.Return:
 		if err := g.host.cfg.Trees.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {

@@ -48,6 +48,7 @@ type session struct {
 	trace        hooks.Trace        // how long each hook around the dump or the restore has taken
 	floor        atomic.Int64       // a source's latest cutover.Prediction.Floor, for the other members of its set
 	started      atomic.Int32       // how far the start on a cold target has come, for the other members; see startProbed
+	unchanged    atomic.Bool        // a target's tree has not changed its files, and never will
 	parted       atomic.Bool        // a cold target no longer shares its verdict with the other members
 
 	mu          sync.Mutex // guards what follows
@@ -92,11 +93,13 @@ func (s *session) snapshot() *rules.Session {
 
 // state returns the state that is reported to coordinators.
 func (s *session) state() workerapi.SessionState {
+	othersUnchanged := s.othersAreUnchanged()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.history.state.SessionState
 	st.Progress.Rounds = append([]workerapi.Round(nil), st.Progress.Rounds...)
 	s.side.refreshLocked(&st)
+	st.Unchanged = s.noteUnchangedLocked() && othersUnchanged
 	return st
 }
 
@@ -106,10 +109,12 @@ func (s *session) publish(note string, f func(*workerapi.SessionState)) {
 }
 
 func (s *session) event(note string, f func(*rules.Session)) {
+	othersUnchanged := s.othersAreUnchanged()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.history.state)
 	s.side.refreshLocked(&s.history.state.SessionState)
+	s.history.state.Unchanged = s.noteUnchangedLocked() && othersUnchanged
 	s.history.write(note)
 	s.log.Info("session", "step", s.history.state.Step, "verdict", s.history.state.Verdict, "note", note)
 }

@@ -59,6 +59,8 @@ type sourceStrategy interface {
 	explainLate() error
 	// committed is called once COMMIT has been carried out.
 	committed()
+	// keep replaces the end of the tree, whose copy has died on the target.
+	keep(ctx context.Context) error
 	// giveBack returns the tree to its host after a rollback. The workload then runs here.
 	giveBack(ctx context.Context, epoch migration.Epoch) error
 	// do executes Copy, SendRest, Finish, StopCopying, and the ops that only this kind of move has.
@@ -225,6 +227,10 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		err = s.tree.Network().Fence(ctx)
 	case rules.Leave:
 		s.ending.Wait()
+		if s.snapshot().Kept {
+			err = s.strategy.keep(ctx)
+			break
+		}
 		if err = s.tree.Leave(ctx, s.final); err == nil && s.final == migration.Dead {
 			s.remindPeers()
 		}

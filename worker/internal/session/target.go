@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
@@ -27,6 +28,7 @@ type target struct {
 
 	channels chan *channel // page channels, from servePages to receive
 	pid      int           // the root's pid, once the tree is restored
+	heldAt   files.Moment  // when the restored tree was held; zero if unknown
 	frozeAt  time.Time     // when the source's tree was frozen
 
 	copied  chan struct{} // closed when the copy is complete or given up
@@ -80,18 +82,19 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 	case rules.TellStaged:
 		t.publishStep(op, "")
 	case rules.WriteHeld:
-		return t.write(op, rules.Held{Pid: t.pid, Digest: t.snapshot().Digest})
+		t.heldAt = files.Now()
+		return t.write(op, rules.Held{Pid: t.pid, Digest: t.snapshot().Digest, At: t.heldAt.Wall, Uptime: t.heldAt.Uptime})
 	case rules.Accept:
 		if err := t.reservation.Accept(ctx, t.pid, rules.Brings(migration.Commit, t.req.Epoch), t.final == migration.Stopped); err != nil {
 			return errs.Wrap(err, "accept the service")
 		}
 	case rules.Kill:
-		return t.reservation.Process().Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
+		return t.reservation.Process().Kill(ctx)
 	case rules.DropImages: // the tree no longer needs them
+		t.host.memory.Release(t.req.Migration) // a tree that has died may not have got all its memory
 		return errors.Join(t.reservation.Keep(ctx), removeImages(t.reservation.Images()))
 	case rules.Deny:
 		return t.deny()
-	case rules.NoteDead: // only changes the session's state
 	default:
 		return t.strategy.do(ctx, op)
 	}
@@ -154,6 +157,9 @@ func (t *target) deny() error {
 // kill the copy, or nil; it is reported only if this one fails too.
 func (t *target) discard(ctx context.Context, refusal error) error {
 	t.decided()
+	if err := t.setFilesAside(ctx); err != nil {
+		return errs.Wrap(err, "set the copy's files aside")
+	}
 	if err := t.reservation.Discard(ctx); err != nil {
 		return errs.New(errs.KindOf(err), "remove the copy: %w", errors.Join(err, refusal))
 	}

@@ -24,7 +24,7 @@ type Reservation interface {
 	// is nil if unknown.
 	Alive() (alive bool, code *int, signal int)
 	// Keep hands a tree that was a service on its source to this host's service manager, in the background. It is
-	// called when the migration is confirmed. Idempotent.
+	// called when the migration is confirmed. A tree that has crashed is started again. Idempotent.
 	Keep(ctx context.Context) error
 	// Discard kills the reservation's cgroup and removes its namespace, fence, mounts and files.
 	Discard(ctx context.Context) error
@@ -45,6 +45,8 @@ type TargetProcess interface {
 	Hold() engine.Hold          // like SourceProcess.Hold
 	Inherit() map[string]string // key → path of a namespace file, for RestoreRequest.Inherit
 	NetNS() string              // path of the tree's network namespace, or ""
+	// Kill kills the tree, held or not, and waits until no process is left. Its files stay. Idempotent.
+	Kill(ctx context.Context) error
 	// ExpectDatagrams prepares the restored tree, which is held, for the datagrams that wait on its source.
 	ExpectDatagrams(queue.Datagrams)
 }

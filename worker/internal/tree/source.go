@@ -29,6 +29,9 @@ type SourceTree interface {
 	Return(ctx context.Context, epoch migration.Epoch) error
 	// Leave ends the workload here because it has moved. final is Dead (remove everything) or Stopped (keep it fenced).
 	Leave(ctx context.Context, final migration.FinalState) error
+	// Keep is Leave for a tree whose copy has died on the target. It leaves the tree held and fenced, until the
+	// coordinators remove or continue it. images is the migration's directory of images, which the hold still needs.
+	Keep(ctx context.Context, images string) error
 
 	Process() SourceProcess
 	Files() SourceFiles

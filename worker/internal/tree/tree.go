@@ -41,6 +41,8 @@ type Host interface {
 	Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error
 	// Resign undoes SourceTree.Disarm for a rolled-back migration whose tree died in a reboot. Idempotent.
 	Resign(ctx context.Context, id migration.ID) error
+	// Remnants gives access to what is left of migrations whose tree has died on the target.
+	Remnants() Remnants
 }
 
 // Part describes a migration's source tree or reservation on this host.

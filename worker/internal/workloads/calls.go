@@ -186,6 +186,9 @@ func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.E
 // Resign calls [moves.Mover.Resign].
 func (h *Host) Resign(ctx context.Context, id migration.ID) error { return h.mover.Resign(ctx, id) }
 
+// Remnants calls [moves.Mover.Remnants].
+func (h *Host) Remnants() tree.Remnants { return h.mover.Remnants() }
+
 // Acquire calls [moves.Mover.Acquire].
 func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	return h.mover.Acquire(ctx, name, epoch, id)

@@ -6,6 +6,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/drift"
@@ -57,6 +58,8 @@ type Config struct {
 	Drift *drift.Board
 	// Leased reports whether this host enforces a lease of the workload. It may be nil.
 	Leased func(name string) bool
+	// MayHaveRun lists the unfinished live moves to this host that have had COMMIT, according to its journal.
+	MayHaveRun []migration.ID
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
 	OnExit func(workload.Status)
 	Log    *slog.Logger

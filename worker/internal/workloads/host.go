@@ -157,6 +157,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	}
 	h.fencer = &ownership.Fencer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Execs: h.execs,
+		Dumper: h.dumper,
 	}
 	h.mover = &moves.Mover{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
@@ -174,7 +175,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	}
 	h.reconciler = &startup.Reconciler{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,
-		Orders: h.orders,
+		Orders: h.orders, MayHaveRun: cfg.MayHaveRun,
 	}
 	return h
 }

@@ -24,7 +24,7 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 		}
 	case LetRun:
 		// The engine has died, or rejected the copy before a worker restart. The copy may have run. Once it is
-		// certainly dead, the source can be reclaimed.
+		// certainly dead, the leader decides where the workload goes on.
 		if errors.Is(err, engine.ErrLost) || errors.Is(err, engine.ErrDecided) {
 			s.Broken = true
 			return join(makeDead, Program{TellFailed}), false
@@ -50,13 +50,23 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 func (s *Session) WorkFailed() Program {
 	p := Program{StopCopying}
 	if s.Role == migration.Target {
-		p = s.removing()
+		p = s.failing(s.Step == workerapi.StepHeld)
 	}
 	if s.MayFail() {
 		s.Broken = true
 		p = join(Program{TellFailed}, p)
 	}
 	return p
+}
+
+// failing returns what a target does with a copy that has failed before it has learned of a verdict. held says that it may
+// have been reported as held. A member of a set keeps its files then: the set may have COMMIT already, and its other
+// members may write what rules a RECLAIM out.
+func (s *Session) failing(held bool) Program {
+	if held && s.InSet && !s.Cold {
+		return Program{Refuse}
+	}
+	return s.removing()
 }
 
 // HoldLost returns what a target does when the engine that holds its tree dies. The copy has not run, so nothing is

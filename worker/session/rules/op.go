@@ -40,7 +40,7 @@ const (
 	// Actions on both sides.
 	EndWork    // cancels the session's background work and waits for it
 	AwaitWork  // only waits
-	DropImages // removes the images
+	DropImages // removes the images; a target also takes the workload over for good
 	Deny       // fails: the verdict cannot be carried out here
 
 	// Actions of a source.
@@ -72,7 +72,7 @@ const (
 	SeeAlive // checks that the root is alive before that is reported; kills the rest after a crash
 	Refuse   // aborts CRIU's hold, which kills the copy
 	Discard  // kills and removes whatever is left of the copy
-	NoteDead // records that a copy which may have run is dead
+	NoteDead // records that a copy which may have run is dead, and what it has done to its files
 
 	// Only in a cold move.
 	Stop        // source: ends the program in its own way, and fences its address

@@ -40,6 +40,10 @@ type Frozen struct {
 type Held struct {
 	Pid    int    `json:"pid"`
 	Digest string `json:"digest,omitempty"` // of the received stream; older workers omit it
+	// At and Uptime are the host's two clocks when the tree was held. Whatever it writes is stamped later. Workers before
+	// format 10 omit them.
+	At     time.Time     `json:"at,omitzero"`
+	Uptime time.Duration `json:"uptime_ns,omitempty"`
 }
 
 // Throttled is the journal data for a throttled tree.
@@ -92,6 +96,11 @@ type Past struct {
 	ending    bool // a confirmation had arrived
 	confirmed bool
 	serves    bool // clients may have reached the program of a cold move
+}
+
+// MayHaveRun reports whether the session is the unfinished target of a live move that has had COMMIT.
+func (p Past) MayHaveRun() bool {
+	return p.Req.Role == migration.Target && !p.Req.Options.IsCold() && p.committed && p.Over() == ""
 }
 
 // Over returns the final step of an ended session, or "".

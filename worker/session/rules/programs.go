@@ -30,9 +30,11 @@ var (
 	// know not to kill the copy even if its keeper has died.
 	releaseTree = Program{LetRun, Accept, SeeAlive, WriteRuled, TellReleased}
 	removeCopy  = Program{Refuse, Discard}
-	makeDead    = Program{Refuse, Discard, NoteDead}
-	endSource   = Program{StopCopying, EndTree, Leave, DropImages}
-	endTarget   = Program{DropImages}
+	// After COMMIT the files may be the newest, so only a verdict removes them.
+	makeDead   = Program{Refuse, Kill, NoteDead}
+	endSource  = Program{StopCopying, EndTree, Leave, DropImages}
+	keepSource = Program{StopCopying, Leave} // the hold stays, and needs its images
+	endTarget  = Program{DropImages}
 )
 
 // Outcome returns the final state of a session's tree.
@@ -58,7 +60,7 @@ func (s *Session) carryOut(a act) Program {
 		return join(Program{AwaitWork}, s.releasingCold())
 	case a == release && s.Nothing:
 		return Program{AwaitWork, Deny}
-	case a == release && s.Broken && !s.Gone: // it could not be removed when it failed
+	case a == release && s.Broken && !s.Gone: // it was not ended when it failed
 		return join(Program{AwaitWork}, makeDead, Program{Deny})
 	case a == release && s.Ran && s.Gone && !s.Broken: // it ran and exited, but WriteRuled failed
 		return Program{AwaitWork, WriteRuled, TellReleased}

@@ -15,12 +15,14 @@ type Session struct {
 	workerapi.SessionState
 	Final migration.FinalState // the tree's final state
 	Cold  bool                 // the move is cold: it stops the program and starts it anew
+	InSet bool                 // the tree shares its verdict with others
 
 	Ruled    bool // its verdict has been acted on
 	Holds    bool // the keeper holds the tree
 	Broken   bool // it has failed permanently; Error says why
 	Nothing  bool // this host has nothing of the migration any more
 	Returned bool // source: the tree has been given back
+	Kept     bool // source: its confirmation keeps the tree, held and fenced
 	Ran      bool // target: the tree may have run; in a cold move, clients may have reached it
 	Gone     bool // target: no process of it is left
 }
@@ -28,7 +30,7 @@ type Session struct {
 // New returns the initial state for a request.
 func New(req workerapi.OpenRequest) Session {
 	final, _ := Outcome(req.Role, req.Options) // Registry has checked it
-	return Session{Final: final, Cold: req.Options.IsCold(), SessionState: workerapi.SessionState{
+	return Session{Final: final, Cold: req.Options.IsCold(), InSet: len(req.With) > 0, SessionState: workerapi.SessionState{
 		Migration: req.Migration, Workload: req.Spec.Name, Role: req.Role, Epoch: req.Epoch, Step: workerapi.StepOpen, DryRun: req.DryRun,
 	}}
 }
@@ -53,6 +55,8 @@ func (s *Session) Done(op Op, v migration.Verdict) {
 		s.Returned = true
 	case Discard:
 		s.Gone = true
+	case Kill:
+		s.Gone = s.Gone || s.Role == migration.Target && s.Broken // the end of a released tree comes with Passed
 	case NoteDead:
 		if s.Gone && s.Ran {
 			s.ExitSignal = int(unix.SIGKILL)

@@ -99,9 +99,8 @@ func (s Session) takeUpTarget(p *Past) TakenUp {
 	case p.Held != nil && s.Holds:
 		return s.takenUp("", Program{TellHeld})
 	case s.Verdict == migration.Commit:
-		// The copy may have run. Once it is certainly dead, the source can be reclaimed; it is still held, because no
-		// release was reported.
+		// The copy may have run. The source is still held, because no release was reported.
 		return s.takenUp(ReleaseLost, join(makeDead, Program{TellFailed}))
 	}
-	return s.takenUp(BeforeHeld, join(removeCopy, Program{TellFailed}))
+	return s.takenUp(BeforeHeld, join(s.failing(p.Held != nil), Program{TellFailed}))
 }

@@ -89,22 +89,37 @@ func (s *Session) Confirm(epoch migration.Epoch) (Program, error) {
 		return nil, nil
 	case s.Verdict != migration.Commit:
 		return nil, errs.New(errs.Conflict, "migration %s of %s cannot be confirmed: its verdict here is %q", s.Migration, s.Workload, string(s.Verdict))
-	case s.Role == migration.Target && s.Step != workerapi.StepReleased && !s.Nothing: // a host that has rebooted since has nothing to drop
+	case s.Role == migration.Target && s.Step != workerapi.StepReleased && !s.Gone: // a dead copy stays if its files are the newest
 		return nil, errs.New(errs.Conflict, "migration %s of %s cannot be confirmed: its target is %s, not released", s.Migration, s.Workload, s.Step)
 	}
 	end := endSource
 	switch {
-	case s.Nothing && s.Role == migration.Source && s.Final == migration.Dead:
+	case s.Nothing && s.Role == migration.Source && s.Final == migration.Dead && !s.Kept:
 		end = Program{Leave} // a tree that died in a reboot has left its files
-	case s.Nothing:
+	case s.Nothing && (s.Role == migration.Source || s.Cold):
 		end = nil
 	case s.Role == migration.Target:
 		end = endTarget
 	case s.Cold:
 		end = leaveStopped
+	case s.Kept:
+		end = keepSource
 	}
 	// EndWork stops a source that still waits for a lost acknowledgement of its stream.
 	return join(Program{EndWork, WriteConfirm}, end, Program{WriteConfirmed, TellDone}), nil
+}
+
+// Keep makes the confirmation of a committed source keep its tree, or the files of one that has died in a reboot. It
+// changes nothing if the move leaves the tree stopped anyway.
+func (s *Session) Keep(epoch migration.Epoch) error {
+	if s.Role != migration.Source {
+		return errs.New(errs.Conflict, "this is the target of migration %s: there is no source to keep", s.Migration)
+	}
+	if _, err := s.Confirm(epoch); err != nil {
+		return err
+	}
+	s.Kept = !s.Ended() && !s.Cold && s.Final == migration.Dead
+	return nil
 }
 
 // CutOver checks that the source may freeze its tree now.

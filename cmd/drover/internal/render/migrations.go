@@ -71,7 +71,7 @@ func (v Admitted) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "drover watch %s\n", v.ID)
 }
 
-// WriteText implements View. The command's error tells why a migration was rolled back.
+// WriteText implements View. The command's error tells why a migration was rolled back, or how its service has died.
 func (v Moved) WriteText(w io.Writer) {
 	m := api.Migration(v)
 	if screenOf(w).verbose {
@@ -82,6 +82,9 @@ func (v Moved) WriteText(w io.Writer) {
 		if m.Verdict == migration.Reclaim && slices.ContainsFunc(m.Transitions, func(t api.Transition) bool { return t.Phase == migration.Released }) {
 			fmt.Fprintf(w, "it had run on %s, so its clients may have to connect again\n", m.Target)
 		}
+		return
+	}
+	if m.Crash.Code != "" {
 		return
 	}
 	if asked, used := m.Options.Tracker, m.Progress.Tracker; asked != "" && used != "" && asked != used {

@@ -22,7 +22,7 @@ func plannedCgroup(h *resources.Host, name string) string { return cgroupLink(h,
 // recordChosen saves what the manager has chosen for r's planned container.
 func (s *arrival) recordChosen(r *records.Record, c container.Container) error {
 	if !r.Place.Container.IsPlanned() {
-		return nil
+		return s.recordLayer(r, c.Layer)
 	}
 	stored := s.Host.Store.Get(r.Spec.Name)
 	for _, r := range []*records.Record{r, &stored} {
@@ -36,4 +36,18 @@ func (s *arrival) recordChosen(r *records.Record, c container.Container) error {
 		return err
 	}
 	return os.Symlink(r.Place.Cgroup, link)
+}
+
+// recordLayer records where the manager has put the writable layer. A RECLAIM needs proof that it has not changed, also
+// after the manager has stopped listing the container.
+func (s *arrival) recordLayer(r *records.Record, layer string) error {
+	c := *r.Place.Container
+	movesLive := r.State == records.Reserved && r.Migration != "" && r.Cold == nil
+	if !movesLive || c.Pod != nil {
+		return nil
+	}
+	c.Layer = layer
+	stored := s.Host.Store.Get(r.Spec.Name)
+	r.Place.Container, stored.Place.Container = &c, &c
+	return s.Host.Store.Put(stored)
 }

@@ -248,5 +248,10 @@ func (s *arrival) Sync(ctx context.Context) error {
 	if err != nil && !resources.GonePid(r.Pid) { // probation handles an exited tree
 		return err
 	}
+	if err != nil && c.Pod == nil && !r.Service.IsUnit() { // only the manager's record can start it again
+		if _, err := managerOf(r.Spec).Runner.Inspect(ctx, c.ID); container.IsMissing(err) {
+			return errs.Wrap(err, "the container has ended before its manager had recorded it")
+		}
+	}
 	return errors.Join(c.RemoveStaging(), s.syncStore())
 }

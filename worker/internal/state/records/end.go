@@ -19,8 +19,7 @@ type Between struct {
 	// NextSpec is the spec to try at the restart, if it differs from the present spec.
 	Again    bool           `json:"again,omitempty"`
 	NextSpec *workload.Spec `json:"next_spec,omitempty"`
-	// StopPending says that an order or a cold move has told the tree to stop, and has failed because it lived on.
-	// If the tree ends after all, a new one is started.
+	// StopPending is restart.State.StopPending: once the tree's end is recorded, a new one is started.
 	StopPending bool `json:"stop_pending,omitempty"`
 	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
 	Probation bool `json:"probation,omitempty"`

@@ -47,6 +47,12 @@ type Record struct {
 	Role      migration.Role `json:"role,omitempty"`
 	// Cold is set while Migration is a cold move.
 	Cold *Cold `json:"cold,omitempty"`
+	// Flushed says that the files which Migration has brought here live are on the disks.
+	Flushed bool `json:"flushed,omitempty"`
+	// Undoing says that a rollback has begun to remove those files, so that what is at their paths may be the host's own.
+	Undoing bool `json:"undoing,omitempty"`
+	// Kept is set for a fenced tree that is still held by the dump of its move.
+	Kept *Kept `json:"kept,omitempty"`
 	// Options are the options of the tree's dump, which its restore must match.
 	Options engine.Options `json:"options,omitzero"`
 	// Restoring is what to undo if the restore in progress does not finish. It is nil otherwise.
@@ -76,6 +82,13 @@ type Record struct {
 	Uncleared bool `json:"uncleared,omitempty"`
 
 	Between
+}
+
+// Kept describes the source of a move whose copy has died on the target, and could not be reclaimed.
+type Kept struct {
+	Migration migration.ID `json:"migration"` // the holder of its dump
+	Until     time.Time    `json:"until"`
+	Images    string       `json:"images"` // the directory that has the images of its dump
 }
 
 // Format is the format of records that this release writes. docs/compatibility.md lists the formats.

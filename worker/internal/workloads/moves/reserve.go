@@ -26,6 +26,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/restores"
 	"drover/worker/internal/workloads/services"
@@ -108,7 +109,8 @@ func (mv *Mover) reserve(
 		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 		Began: inv.Started, Packages: inv.Packages,
 	}
-	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles, c)
+	r.Probation = r.Spec.Restart != "" || r.Spec.Traits().Sandboxed && !inv.Cold
+	r.Place = resources.Awaited(inv.SingleFiles, c)
 	d := drivers.For(r.Spec)
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
@@ -217,6 +219,15 @@ func (s *reservation) Inherit() map[string]string {
 	return nil
 }
 
+// Kill implements tree.TargetProcess.
+func (s *reservation) Kill(ctx context.Context) error {
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target || r.Place.Cgroup == "" {
+		return nil
+	}
+	return keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
+}
+
 // Accept implements tree.Reservation. epoch is that of the verdict.
 func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
 	unlock, err := s.e.Lock(ctx)
@@ -312,7 +323,8 @@ func (s *reservation) Discard(ctx context.Context) error {
 		return nil
 	}
 	// From here on, the tree's death is not reported as a workload's exit.
-	if r.State = records.Reserved; r.Cold != nil {
+	r.State, r.Undoing = records.Reserved, true
+	if r.Cold != nil {
 		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
 	}
 	if err := s.mover.Here.Store.Put(r); err != nil {
@@ -350,6 +362,9 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
+	if r.State == records.Reserved && r.Cold == nil {
+		r = s.acceptDeadLocked(ctx, r)
+	}
 	if err := s.unfenceCrashed(ctx, r); err != nil {
 		return err
 	}
@@ -358,7 +373,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
 		return nil
 	}
-	r.Apply(s.mover.Registry.Boot, restart.MovedIn{})
+	r.Apply(s.mover.Registry.Boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})
 	r.Cold, r.Service.Cold = nil, false
 	if err := s.mover.Here.Store.Put(r); err != nil {
 		return err

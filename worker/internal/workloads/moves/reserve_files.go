@@ -6,10 +6,13 @@ import (
 	"os"
 	"time"
 
+	"drover/internal/errs"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree"
 )
 
@@ -60,10 +63,23 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 
 // Sync implements tree.TargetFiles.
 func (s *reservation) Sync(ctx context.Context) error {
+	r := s.e.Record()
+	if r.Cold == nil && r.State == records.Reserved && r.Spec.Traits().Recreated {
+		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.e.Name)
+	}
 	if err := s.arrival.Sync(ctx); err != nil {
 		return err
 	}
-	return s.List.Sync(ctx)
+	if err := s.List.Sync(ctx); err != nil || r.Cold != nil {
+		return err
+	}
+	return s.e.WithLock(ctx, func() error {
+		if r := s.e.Record(); r.Migration == s.id && r.Role == migration.Target {
+			r.Flushed = true
+			s.e.KeepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
+		}
+		return nil
+	})
 }
 
 // TakeImage implements tree.TargetContainer.

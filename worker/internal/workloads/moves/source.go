@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -282,6 +283,33 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 		*r = r.Left(r.Epoch + 1)
 		return nil
 	}, "leave")
+}
+
+// Keep implements tree.SourceTree. The hold is neither committed nor aborted: the one would kill the tree, and the other
+// would let it run.
+func (src *sourceTree) Keep(ctx context.Context, images string) error {
+	src.kept.close()
+	defer src.releaseChecks()
+	err := src.settle(ctx, func(r *records.Record) error {
+		src.mover.Attached.Leaving(ctx, *r, src.id)
+		if err := src.group().Freeze(ctx); err != nil {
+			return err
+		}
+		if err := src.mover.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+			return err
+		}
+		if err := src.mover.Dumper.RecordNetworkLock(r); err != nil {
+			return err
+		}
+		r.Raise(r.Epoch + 1)
+		r.State = workload.Fenced
+		r.Kept = &records.Kept{Migration: src.id, Until: time.Now().UTC().Add(migration.KeepSourceFor), Images: images}
+		return nil
+	}, "keep")
+	if err != nil {
+		return err
+	}
+	return src.e.WithLock(ctx, func() error { return src.mover.Services.DisarmFencedLocked(ctx, src.e) })
 }
 
 // settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later

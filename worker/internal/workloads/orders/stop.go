@@ -131,7 +131,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 			return e.Status(), err
 		}
 	}
-	if err := ex.Here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
+	if err := ex.resume(ctx, r); err != nil {
 		return e.Status(), errs.New(errs.KindOf(err), "continue service %s: %w", name, err)
 	}
 	if err := ex.Here.Address(r.Spec).Publish(ctx); err != nil {
@@ -141,6 +141,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 		return e.Status(), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
+	r.Kept = nil
 	r.StopPending = false // the operator has found that it still serves after it was told to stop
 	r.Service.MarkReturn()
 	if err := ex.Here.Store.Put(r); err != nil {
@@ -148,6 +149,16 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 	}
 	ex.Follower.Supervise(e)
 	return e.Status(), nil
+}
+
+// resume undoes what has stopped r's tree.
+func (ex *Executor) resume(ctx context.Context, r records.Record) error {
+	if r.Kept != nil {
+		if err := ex.Dumper.ResumeKept(ctx, r); err != nil {
+			return err
+		}
+	}
+	return ex.Here.Keeper(r.Spec.Name).Continue(ctx, r.Tree(), r.KeepStopped)
 }
 
 func mayContinue(r records.Record, epoch migration.Epoch) error {

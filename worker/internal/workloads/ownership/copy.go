@@ -65,6 +65,9 @@ func (fe *Fencer) killCopy(ctx context.Context, e *registry.Entry, epoch migrati
 	if err := isCopy(r, epoch); err != nil || !r.Alive() {
 		return nil, err
 	}
+	if r.Kept != nil {
+		return e.Exited(), fe.Dumper.EndKept(ctx, r)
+	}
 	return e.Exited(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 

@@ -18,6 +18,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/services"
@@ -31,6 +32,7 @@ type Fencer struct {
 	Services *services.Controller
 	Follower *follow.Follower
 	Execs    *execs.Set
+	Dumper   *dumps.Dumper
 }
 
 // errSuperseded is the reason for ending the commands of a tree that is fenced.

@@ -49,6 +49,9 @@ func (e *Entry) Status() workload.Status {
 		unsaved = "its state cannot be saved in " + e.reg.here.Store.Dir() + ": see whether that disk is full"
 	}
 	s.Root = r.Place.Root
+	if r.Kept != nil {
+		s.KeptUntil = r.Kept.Until
+	}
 	if name := r.ProjectName(); name != "" {
 		s.Project = &workload.Project{Name: name}
 	}

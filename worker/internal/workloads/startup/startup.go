@@ -6,8 +6,10 @@ package startup
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
+	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/state/records"
@@ -28,6 +30,9 @@ type Reconciler struct {
 	Follower *follow.Follower
 	Dumper   *dumps.Dumper
 	Orders   *orders.Executor
+
+	// MayHaveRun lists the moves whose tree may have run here, even if its record is still that of a reservation.
+	MayHaveRun []migration.ID
 }
 
 // Run upgrades and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot
@@ -64,12 +69,15 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 		return nil
 	case r.Boot != rc.Registry.Boot && r.Restoring != nil:
 		return rc.undoRestore(ctx, e, r)
-	case r.Boot != rc.Registry.Boot && r.State == records.Reserved:
+	case r.Boot != rc.Registry.Boot && r.State == records.Reserved && !rc.mayHaveWritten(r):
 		return rc.Follower.Forget(ctx, e, r, resources.MoveAway)
 	case r.Boot != rc.Registry.Boot && r.State == workload.Starting && r.Spec.Traits().Sandboxed && r.Place.Root != "" && r.Spec.Resolved == nil:
 		r.Spec.Address = "" // its image was still being unpacked
 		return rc.Follower.Forget(ctx, e, r, resources.DropOutput)
 	case r.Boot != rc.Registry.Boot:
+		if r.State == records.Reserved { // it has had COMMIT, and that verdict's epoch
+			r.Epoch++
+		}
 		r.Apply(rc.Registry.Boot, restart.LostInReboot{Now: time.Now().UTC(), Abandoned: r.IsAbandoned()})
 		r.Pid = 0 // the rest stays, because its migration may still call Vacate
 		rc.Log.Error("a workload was lost when its host went down", "workload", e.Name)
@@ -85,6 +93,11 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 	}
 	rc.Follower.Follow(e)
 	return rc.Services.ClaimUnitLocked(ctx, e)
+}
+
+// mayHaveWritten reports whether the files of a reservation may be newer than the source's. Only a verdict removes them then.
+func (rc *Reconciler) mayHaveWritten(r records.Record) bool {
+	return r.Spec.KeepsFiles() && !r.Undoing && slices.Contains(rc.MayHaveRun, r.Migration)
 }
 
 // finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
