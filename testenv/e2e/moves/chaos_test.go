@@ -14,8 +14,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/witness"
 	"drover/worker/session/rules"
 )
@@ -133,8 +135,16 @@ func (c *trial) run(draws *rand.Rand) api.Migration {
 	}()
 	over := c.move(struckTree)
 	repaired := c.reachAndStrike(over, draws)
+	select {
+	case <-c.begun:
+	case <-over:
+	}
+	if c.id == "" {
+		t.Fatal("the move did not begin")
+	}
+	m := c.judge(repaired)
 	<-over
-	return c.judge(repaired)
+	return m
 }
 
 // slow makes a copy last for so long that whatever happens in it, happens in it, though the target has kept pages of the tree; then hurry lets it go
@@ -283,10 +293,7 @@ func (c *trial) late(m api.Migration) bool {
 // judge waits for the end of the migration, looks at what there is then, and returns the migration.
 func (c *trial) judge(repaired time.Time) api.Migration {
 	t := c.t
-	if c.id == "" {
-		t.Fatal("the move did not begin")
-	}
-	m := c.AwaitEnd(t, c.id)
+	m := c.awaitOutcome()
 	c.mend(t)
 	tenures := append([]witness.Tenure{{Host: m.Source}}, tenuresBy(m)...)
 	home := tenures[len(tenures)-1].Host
@@ -296,9 +303,19 @@ func (c *trial) judge(repaired time.Time) api.Migration {
 	if err := c.seen.Judge(tenures...); err != nil {
 		t.Error(err)
 	}
-	if c.point.mayEnd() && c.gone(home) {
+	died := m.Crash.Code != ""
+	if died {
+		c.removeKept(t, m)
+		if c.point.ends != crashed && c.point.ends != either {
+			t.Errorf("it has died on the target: %s; want: %s", m.Crash.Text, c.point.ends)
+		}
+	}
+	if died || c.point.mayEnd() && c.gone(home) {
 		c.ended, c.kept = "lost with its host", "-"
-		if c.point.ends == documented {
+		switch {
+		case died:
+			c.ended = string(crashed)
+		case c.point.ends == documented:
 			c.ended = "ended, as documented"
 		}
 		c.rooms.settled(t, home)
@@ -317,7 +334,7 @@ func (c *trial) judge(repaired time.Time) api.Migration {
 	if c.seconds > aliveWithin.Seconds() {
 		t.Errorf("it took %.1f s to one live copy and the migration's end, after the last repair", c.seconds)
 	}
-	if c.point.ends == withHost || c.point.ends == here && home != m.Source && !c.late(m) || (c.point.ends == there || c.point.ends == rescued) && home != m.Target {
+	if c.point.ends == withHost || c.point.ends == crashed || c.point.ends == here && home != m.Source && !c.late(m) || (c.point.ends == there || c.point.ends == rescued) && home != m.Target {
 		t.Errorf("it ended on the %s, because of %q; want: %s", c.ended, m.Reason, c.point.ends)
 	}
 	c.connection(m)
@@ -328,6 +345,36 @@ func (c *trial) judge(repaired time.Time) api.Migration {
 	c.rooms.settled(t, home)
 	c.nothingNew(home)
 	return m
+}
+
+// awaitOutcome returns the migration once it has ended. A target that has lost its power before its files were flushed
+// needs a person, who goes back to the source and removes the files that are set aside.
+func (c *trial) awaitOutcome() api.Migration {
+	t := c.t
+	m := c.AwaitMigration(t, c.id, "the migration has ended, or waits for a person", func(m api.Migration) bool {
+		return m.Phase.Final() || fixture.HasReason(m.Reasons, reason.WaitsForDecision)
+	})
+	if m.Phase.Final() {
+		return m
+	}
+	if c.point.who != theHost && c.point.who != theVolumes {
+		t.Errorf("the migration waits for a person: %+v", m.Reasons)
+	}
+	c.Insist(t, "resolve", string(m.ID), "--target-is-dead", "--vouch", m.Target, "--reason", "a test has struck it")
+	m = c.AwaitEnd(t, c.id)
+	c.AwaitWorkload(t, struckTree, "the target has given its place back", func(w api.Workload) bool { return len(w.Copies) == 0 })
+	fixture.Sh(t, c.target.Host, "rm -rf "+c.rooms.dir+".drover-set-aside*")
+	return m
+}
+
+// removeKept removes the source that a migration has kept, once the workload's second start has failed; see startsOnce.
+func (a *arena) removeKept(t *testing.T, m api.Migration) {
+	t.Helper()
+	a.AwaitWorkload(t, m.Workload, "it was started again, and its source is kept", func(w api.Workload) bool {
+		code := w.Status.ExitCode
+		return code != nil && *code == 3 && fixture.HasReason(w.Reasons, reason.CopyLeft)
+	})
+	a.Do(t, "rm", m.Workload, "--host", m.Source, "--force")
 }
 
 // tenuresBy are those that a migration's verdict adds.

@@ -14,7 +14,8 @@ import (
 var heavy = shape{processes: 2, threads: 2, pages: 20000, pause: 5 * time.Millisecond, rest: time.Second}
 
 // TestATreeThatIsStillFilledIn lets a tree run whose memory is not all in place, for what fills it was stopped as soon as it had vouched for it,
-// and sees that its source is held, whoever dies, until all is there, and brought back when that will never be.
+// and sees that its source is held, whoever dies, until all is there, and that it is ended when that will never be. It goes back
+// only if it has not written yet.
 func TestATreeThatIsStillFilledIn(t *testing.T) {
 	a := newArena(t, []string{"ceres"}, heavy)
 	draws := draw(t)
@@ -26,8 +27,8 @@ func TestATreeThatIsStillFilledIn(t *testing.T) {
 		{"nobody dies", "", there},
 		{"the target's worker dies and comes back", theWorker, there},
 		{"the target's keeper dies", theKeeper, there},
-		{"what fills it dies", theFiller, here},
-		{"what fills it stays as it is, neither dead nor alive", "", here},
+		{"what fills it dies", theFiller, either},
+		{"what fills it stays as it is, neither dead nor alive", "", either},
 	} {
 		tr := &trial{
 			arena: a, point: point{at: boundary{role: dst, op: rules.WriteHeld}, who: theFiller, role: dst, what: stopped, ends: c.ends},
@@ -42,7 +43,7 @@ func TestATreeThatIsStillFilledIn(t *testing.T) {
 				if err == nil {
 					repair()
 				}
-			case c.ends == here:
+			case c.ends == either:
 				<-over
 			}
 		}

@@ -75,8 +75,8 @@ func aSourceGoesOnWhenTheTargetsHostDiesBeforeTheVerdict(t *testing.T, a *arena)
 	})
 }
 
-// COMMIT has been recorded, and the target's host dies before it has carried it out. The source then stays held until that is proved: the
-// host has booted again.
+// COMMIT has been recorded, and the target's host dies before it has carried it out. The source then stays held until the host has booted
+// again. Nothing proves then that the tree has not written, so a person decides.
 func aTreeIsReclaimedWhenItsNewHostHasRebooted(t *testing.T, a *arena) {
 	m := a.strikeAt(t, point{at: decided, who: theHost, role: dst, what: killed, ends: here}, nil)
 	if m.Verdict != migration.Reclaim {

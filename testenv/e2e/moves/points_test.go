@@ -93,6 +93,8 @@ const (
 	there  ending = "target"
 	here   ending = "source"
 	either ending = "either"
+	// crashed: it has died on the target after it had written there, so its files stay there.
+	crashed ending = "target, without its memory"
 	// withHost: it was running or held on the host that died, before any verdict, and is gone with it.
 	withHost ending = "lost with its host"
 	// rescued: all of it had been sent, and the target holds it, or will not in time.

@@ -25,6 +25,9 @@ const scribe = "scribe"
 // How the moves of a test of power cuts end, in turn.
 var endings = []string{"done", "aborted", "reclaimed"}
 
+// unwritten keeps the copy on the target from writing, without which it would not be reclaimed.
+var unwritten = []string{"--probation", "10s", "--final-state", "stopped"}
+
 // TestPowerCuts moves a workload between two hosts and looks at the disk of each as a power cut at drawn instants would have left it. All that the
 // workload had synced must be on one of the hosts, and all that a host had in the volume's place must still be there.
 func TestPowerCuts(t *testing.T) {
@@ -123,7 +126,7 @@ func (a *arena) moveAndGlance(t *testing.T, home, ending string) (now string, se
 func (a *arena) moveTo(t *testing.T, home, ending string) api.Migration {
 	t.Helper()
 	target, struck := a.other(t, home), false
-	args := map[string][]string{"done": {"--probation", "300ms"}, "aborted": slow, "reclaimed": {"--probation", "10s"}}[ending]
+	args := map[string][]string{"done": {"--probation", "300ms"}, "aborted": slow, "reclaimed": unwritten}[ending]
 	m, err := a.Migrate(t.Context(), func(m api.Migration) {
 		switch {
 		case struck:

@@ -70,7 +70,7 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 	count := fmt.Sprintf("counter -processes %d -forks %d -threads %d -pages %d -pause %s -rest %s -say 0 -status %s/status",
 		s.processes, s.forks, s.threads, s.pages, s.pause, s.rest, volume)
 	if s.witness != "" {
-		count += " -witness " + s.witness + " -ledger " + volume
+		count = startsOnce(volume) + count + " -witness " + s.witness + " -ledger " + volume
 	}
 	sv := &service{ground: g, name: name, address: address + ":7000", shape: s}
 	if s.database {
@@ -90,6 +90,10 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 	sv.lives(t, on)
 	return sv
 }
+
+// startsOnce begins a script that fails if it has started on that volume before. A counter that was started again after a
+// death in probation would overwrite its ledger, which is the evidence.
+func startsOnce(volume string) string { return "mkdir " + volume + "/started || exit 3; " }
 
 // dial begins the client's conversation, or another one.
 func (s *service) dial(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/witness"
@@ -60,6 +61,8 @@ func schedule(draws *rand.Rand, n int) (hops []hop) {
 // soaked is a tree of a soak, with who had it when.
 type soaked struct {
 	name    string
+	number  int
+	witness string // the address that hears it
 	tenures []witness.Tenure
 	seen    *witness.Trace
 	rooms   *rooms // of its volume
@@ -75,23 +78,9 @@ func TestMovesUnderRandomFaults(t *testing.T) {
 	a.remember(t)
 	var trees []*soaked
 	for n := range soakTrees {
-		s := &soaked{name: "tree" + strconv.Itoa(n), tenures: []witness.Tenure{{Host: a.Workers[n%len(a.Workers)].Name}}}
-		var witness string
-		s.seen, witness = a.watch(t, 9000+n)
-		volume := volumesDir + "/" + s.name
-		s.rooms = a.furnish(t, volume, s.home(), s.seen)
-		args := []string{"run", s.name, "--host", s.home(), "--volume", volume + ":" + volume}
-		command := []string{"counter", "-processes", "1", "-threads", "1", "-pages", "64", "-pause", "50ms", "-say", "0", "-witness", witness, "-ledger", volume}
-		if n%basesEach == 0 {
-			address := fmt.Sprintf("10.77.0.%d", 50+n)
-			s.base = a.createDatabase(t, s.name, volume, address, a.Member(t, s.home()))
-			args = append(args, "--address", address+"/24")
-			command = []string{"sh", "-c", strings.Join(s.base.server.Command(), " ") + " & exec " + strings.Join(command, " ")}
-		}
-		a.Do(t, append(append(args, "--"), command...)...)
-		if s.base != nil {
-			s.base.begin(t)
-		}
+		s := &soaked{name: "tree" + strconv.Itoa(n), number: n}
+		s.seen, s.witness = a.watch(t, 9000+n)
+		a.startSoaked(t, s, a.Workers[n%len(a.Workers)].Name)
 		trees = append(trees, s)
 	}
 	a.allAlive(t, trees)
@@ -118,6 +107,41 @@ func TestMovesUnderRandomFaults(t *testing.T) {
 		a.Do(t, "rm", s.name)
 	}
 	a.nothingLeft(t, spare)
+}
+
+// startSoaked starts a tree on a host, with new files.
+func (a *arena) startSoaked(t *testing.T, s *soaked, on string) {
+	t.Helper()
+	s.seen.Begin()
+	s.tenures = []witness.Tenure{{Host: on}}
+	volume := volumesDir + "/" + s.name
+	s.rooms = a.furnish(t, volume, on, s.seen)
+	args := []string{"run", s.name, "--host", on, "--fresh", "--volume", volume + ":" + volume}
+	script := "exec counter -processes 1 -threads 1 -pages 64 -pause 50ms -say 0 -witness " + s.witness + " -ledger " + volume
+	if s.number%basesEach == 0 {
+		address := fmt.Sprintf("10.77.0.%d", 50+s.number)
+		s.base = a.createDatabase(t, s.name, volume, address, a.Member(t, on))
+		args = append(args, "--address", address+"/24")
+		script = strings.Join(s.base.server.Command(), " ") + " & " + script
+	}
+	a.Do(t, append(args, "--", "sh", "-c", startsOnce(volume)+script)...)
+	if s.base != nil {
+		s.base.begin(t)
+	}
+}
+
+// replaceCrashed checks that a tree which has died in probation has lost no write, and starts another in its place.
+func (a *arena) replaceCrashed(t *testing.T, s *soaked, m api.Migration) {
+	t.Helper()
+	a.removeKept(t, m)
+	s.rooms.settled(t, s.home())
+	if s.base != nil {
+		s.base.recovers(t, a.Member(t, s.home()), false)
+	}
+	s.rooms.empty(t)
+	a.Do(t, "rm", "--force", s.name)
+	a.startSoaked(t, s, s.home())
+	a.alive(t, s)
 }
 
 // hop moves a tree while something strikes, and holds what comes of it to the record.
@@ -148,6 +172,10 @@ func (a *arena) hop(t *testing.T, s *soaked, h hop) migration.Phase {
 		t.Error(err)
 	}
 	a.proved(t, m.ID)
+	if m.Crash.Code != "" {
+		a.replaceCrashed(t, s, m)
+		return m.Phase
+	}
 	a.alive(t, s)
 	s.rooms.settled(t, s.home())
 	if s.base != nil {

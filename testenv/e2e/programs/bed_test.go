@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -109,8 +110,34 @@ func powerOn(t *testing.T, m *cluster.Member) {
 	fixture.Check(t, m.PowerOn(t.Context()))
 }
 
-// failsProbation moves a workload and calls kill once it runs on the target. The source must get it back.
+// failsProbation moves a workload and calls kill once it runs on the target. It must not have changed a file there, so
+// that the source gets it back.
 func failsProbation(t *testing.T, s *fixture.Cluster, name string, to *cluster.Member, kill func(), flags ...string) api.Migration {
+	t.Helper()
+	m, err := strikeInProbation(t, s, name, to, kill, flags...)
+	if m.Phase != migration.RolledBack || m.Verdict != migration.Reclaim {
+		t.Fatalf("the move of %s to %s ended as %s, %s: %+v: %v", name, to.Name, m.Phase, m.Verdict, m.Reasons, err)
+	}
+	return m
+}
+
+// crashesInProbation is failsProbation for a workload that cannot go back. It returns once the workload runs again on the
+// target, and its source is listed as kept.
+func crashesInProbation(t *testing.T, s *fixture.Cluster, name string, to *cluster.Member, kill func(), flags ...string) api.Migration {
+	t.Helper()
+	m, err := strikeInProbation(t, s, name, to, kill, flags...)
+	if m.Phase != migration.Done || m.Crash.Code == "" {
+		t.Fatalf("the move of %s to %s ended as %s, %s: %+v: %v", name, to.Name, m.Phase, m.Verdict, m.Reasons, err)
+	}
+	s.AwaitWorkload(t, name, name+" runs again on "+to.Name+", and its source is kept", func(w api.Workload) bool {
+		kept := slices.ContainsFunc(w.Copies, func(c api.Copy) bool { return c.Host == m.Source && !c.KeptUntil.IsZero() })
+		return kept && w.Owner == to.Name && w.Status.State == workload.Running && w.Status.Started.After(m.Crash.Since)
+	})
+	return m
+}
+
+// strikeInProbation moves a workload and calls kill once it runs on the target. It returns the command's error.
+func strikeInProbation(t *testing.T, s *fixture.Cluster, name string, to *cluster.Member, kill func(), flags ...string) (api.Migration, error) {
 	t.Helper()
 	ctx, cancel := fixture.Context(t)
 	defer cancel()
@@ -121,8 +148,8 @@ func failsProbation(t *testing.T, s *fixture.Cluster, name string, to *cluster.M
 			kill()
 		}
 	}, name, to.Name, append([]string{"--probation", "1m"}, flags...)...)
-	if err == nil || !killed || m.Phase != migration.RolledBack || m.Verdict != migration.Reclaim {
+	if err == nil || !killed {
 		t.Fatalf("the move of %s to %s ended as %s, %s: %+v: %v", name, to.Name, m.Phase, m.Verdict, m.Reasons, err)
 	}
-	return m
+	return m, err
 }

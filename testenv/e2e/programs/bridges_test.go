@@ -101,15 +101,21 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	}
 	stop()
 
-	back := failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "pid=$(podman inspect db -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid") })
-	if len(back.With) != 3 {
-		t.Fatalf("db has moved with %v", back.With)
+	t.Log("a container that dies in probation starts again beside the others")
+	crash := crashesInProbation(t, s, "app", s.Beta, func() {
+		on(t, s.Beta, "pid=$(podman inspect app -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
+	})
+	if len(crash.With) != 3 {
+		t.Fatalf("app has moved with %v", crash.With)
 	}
+	for _, name := range all {
+		awaitSettled(t, s, name)
+	}
+	areOn(s.Beta, all...)
+	s.Do(t, "rm", "app", "--host", "alpha")
+	hasNoContainer(t, s.Alpha)
+	s.Move(t, "db", "alpha")
 	areOn(s.Alpha, all...)
-	hasNoContainer(t, s.Beta)
-	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
-		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
-	}
 
 	t.Log("containers that only know each other's names are recovered together")
 	for _, name := range []string{"web", "app", "relay"} {

@@ -54,9 +54,6 @@ func TestHealthChecksDisturbNoMoveAndNoRestorePoint(t *testing.T) {
 	}
 	adoptAsSet(t, s, all)
 	healthy(s.Alpha)
-	dockerRollsBack(t, s, "db", s.Beta)
-	healthy(s.Alpha)
-	on(t, s.Beta, ": > /run/events") // the others have outlived db there
 	t.Log("they stood still for", s.Move(t, "db", "beta").Blackout)
 	healthy(s.Beta)
 	s.Do(t, "protect", "db", "--every", "1s")

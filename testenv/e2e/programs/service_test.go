@@ -15,12 +15,14 @@ import (
 )
 
 // talks is a service that logs what it is told by `systemctl reload`, and has a log file of its own.
-const talks = `import itertools, signal, socket, time
+const talks = `import itertools, os, signal, socket, time
 syslog = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 syslog.connect("/dev/log")
 signal.signal(signal.SIGHUP, lambda *_: (print("reloaded", flush=True), syslog.send(b"<14>talker: by syslog")))
 with open("/srv/log/talks", "a") as log:
     for n in itertools.count():
+        while os.path.exists("/run/talks-rests"):
+            time.sleep(0.2)
         print(n, file=log, flush=True)
         time.sleep(0.2)
 `
@@ -70,8 +72,14 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	s.Do(t, "adopt", "shut", "--unit", "shut", "--host", "alpha")
 	finds(t, doctorRefuses(t, s, "shut", "beta"), "NO-GO unit alpha", "'[Service]' TemporaryFileSystem= >>")
 
-	// A move that is undone leaves both hosts as they were.
+	// A move that is undone leaves both hosts as they were. It can be undone only if the service writes nothing.
+	for _, m := range s.Workers {
+		on(t, m, "touch /run/talks-rests")
+	}
 	failsProbation(t, s, "talks", s.Beta, func() { on(t, s.Beta, "grep -q talks.py /proc/"+first+"/cmdline; kill -9 "+first) })
+	for _, m := range s.Workers {
+		on(t, m, "rm /run/talks-rests")
+	}
 	hosttest.Eventually(t, "systemd of both hosts has the unit as it was", func() bool {
 		return show(s.Alpha, "DropInPaths") == "" && show(s.Beta, "DropInPaths") == ""
 	})

@@ -118,14 +118,18 @@ func TestASiteOnLoopbackIsDrainedUnderLoad(t *testing.T) {
 	}
 	stop()
 
-	// If one member dies in probation, all go back, with their connections.
+	// If a member dies in probation while another that keeps files runs on, all stay.
 	other := s.Workers[map[bool]int{false: 0, true: 1}[host == s.Alpha]]
-	back := failsProbation(t, s, "cache", other, func() { on(t, other, "kill -9 $(pidof redis-server)") })
-	if len(back.With) != 2 || together() != host {
-		t.Fatalf("cache has moved with %v, and the set is on %s", back.With, together().Name)
+	crash := crashesInProbation(t, s, "shop", other, func() { on(t, other, "kill -9 $(pgrep -f '[s]hop.py')") })
+	awaitSettled(t, s, "web")
+	awaitSettled(t, s, "cache")
+	if len(crash.With) != 2 || together() != other {
+		t.Fatalf("shop has moved with %v, and the set is on %s", crash.With, together().Name)
 	}
+	s.Do(t, "rm", "shop", "--host", host.Name)
+	soon(t, other, "grep -q ':1F40 00000000:0000 0A' /proc/net/tcp")
 	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
-		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
+		t.Errorf("after the crash the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
 	}
 	for _, m := range s.Workers {
 		soon(t, m, "! nft list tables | grep -e drover-set -e drover-gate -e CRIU")

@@ -184,11 +184,6 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	intact(s.Alpha)
 	soon(t, s.Beta, asItWas)
 
-	moveAndDie(t, s, "server", s.Beta)
-	awaitSettled(t, s, "client")
-	intact(s.Alpha)
-	soon(t, s.Beta, asItWas)
-
 	for range 1 + *setMoves/2 {
 		m := s.Move(t, "server", "beta", "--reset-connections")
 		t.Log("blackout", m.Blackout)
