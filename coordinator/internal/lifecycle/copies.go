@@ -24,8 +24,9 @@ func (l *Lifecycle) Continue(ctx context.Context, name string, o api.ContinueOpt
 	}
 	if o.Host != "" && o.Host != w.Owner {
 		if !o.Force {
+			status, _ := l.fleet.Status(w.Owner, w.Name) // it only chooses the advice
 			return api.Workload{}, errs.New(errs.Refused, "%s is on %s: what %s has is the copy that it left there, and to continue that would make two", w.Name, w.Owner, o.Host).
-				WithNext("to go back to the copy as it was left: drover stop %s, then drover continue %s --host %s --force", w.Name, w.Name, o.Host)
+				WithNext("to go back to the copy as it was left: %s, then drover continue %s --host %s --force", status.State.HowToStop(w.Name), w.Name, o.Host)
 		}
 		return l.TakeBack(ctx, w, o)
 	}
@@ -97,7 +98,7 @@ func (l *Lifecycle) recordOwnerExit(ctx context.Context, w record.Workload, o ap
 	case err != nil && w.Ended() && !w.MayRestart():
 	case err == nil:
 		return errs.New(errs.Refused, "%s is %s on %s, its owner: to continue the copy on %s too would make two", w.Name, state, w.Owner, o.Host).
-			WithNext("drover stop %s, then try again", w.Name)
+			WithNext("%s, then try again", state.HowToStop(w.Name))
 	case o.Off != w.Owner:
 		return errs.New(errs.Refused, "%s may still run on %s, its owner, to continue the copy on %s could make two: %w", w.Name, w.Owner, o.Host, err).
 			WithNext("see that %s is switched off, or cut off for good, and say so: --off %s", w.Owner, w.Owner)

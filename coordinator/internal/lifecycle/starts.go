@@ -122,7 +122,8 @@ func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target strin
 		if silent {
 			return errs.New(errs.Conflict, "%s may live on %s, which is not heard of", w.Name, w.Owner).WithNext("%s", fleet.WayOut(w.Owner))
 		}
-		return errs.New(errs.Conflict, "%s lives on %s", w.Name, w.Owner).WithNext("drover stop %s", w.Name)
+		status, _ := l.fleet.Status(w.Owner, w.Name) // it only chooses the advice
+		return errs.New(errs.Conflict, "%s lives on %s", w.Name, w.Owner).WithNext("%s", status.State.HowToStop(w.Name))
 	}
 	ask := []string{target, w.Owner}
 	for _, left := range l.fleet.Copies(w.Name, w.Owner) {

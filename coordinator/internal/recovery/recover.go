@@ -274,8 +274,8 @@ func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.Recove
 	if _, err := rc.chooseFor(ctx, w, o); err != nil { // do not advise stopping a workload that could not be recovered
 		return lives.WithNext("nor could it go back: %s", err)
 	}
-	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: drover stop %[1]s, "+
-		"then repeat this command", w.Name)
+	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: %s, "+
+		"then repeat this command", w.Name, state.HowToStop(w.Name))
 }
 
 // ChoosePoint returns the restore point that o asks for, on the host that is best for it.

@@ -45,3 +45,11 @@ func (s State) Text(end *End) string {
 	}
 	return s.Shown(end)
 }
+
+// HowToStop returns the commands that end a service in this state. A paused one has to run before it can save its data.
+func (s State) HowToStop(name string) string {
+	if s == Stopped {
+		return "drover continue " + name + ", then drover stop " + name
+	}
+	return "drover stop " + name
+}

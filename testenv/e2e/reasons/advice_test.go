@@ -2,6 +2,7 @@ package reasons
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -107,9 +108,14 @@ func advice(s *scene) {
 	for _, line := range []string{"show workload/none", "show host/none", "show plan/none", "group rm none", "operator remove none"} {
 		s.follows(line, func() string { return s.refusal(line) })
 	}
-	for _, line := range []string{"run job -- sleep 1", "rm job", "restore job --host beta --dir /var/tmp/job"} {
+	for i, line := range []string{"run job -- sleep 1", "rm job", "restore job --host beta --dir /var/tmp/job"} {
 		s.follows(line, func() string {
 			s.leaves(run, workload.Running)
+			return s.refusal(line)
+		})
+		s.follows(line+", while it is paused", func() string {
+			s.leaves(run, workload.Running)
+			s.leaves(fmt.Sprintf("checkpoint job --dir /var/tmp/paused-%d --final-state stopped", i), workload.Stopped)
 			return s.refusal(line)
 		})
 	}

@@ -91,7 +91,7 @@ func startable(r records.Record, spec workload.Spec, epoch migration.Epoch) (sam
 		return false, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", spec.Name, r.Migration)
 	case r.Alive():
 		return false, errs.New(errs.Conflict, "service %s is on this host already, %s", spec.Name, r.State).
-			WithNext("choose another name, or stop it with `drover stop %s`", spec.Name)
+			WithNext("choose another name, or end it: %s", r.State.HowToStop(spec.Name))
 	case known && epoch == r.Epoch:
 		return false, errs.New(errs.Conflict, "service %s has %s on this host and is still listed", spec.Name, r.State).
 			WithNext("remove it with `drover rm %s`", spec.Name)

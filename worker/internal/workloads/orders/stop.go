@@ -85,7 +85,7 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 	}
 	if r.Alive() {
 		return errs.New(errs.Conflict, "service %s is %s", name, r.State).
-			WithNext("stop it with `drover stop %s`, or remove it with --force", name)
+			WithNext("%s; or remove it with --force", r.State.HowToStop(name))
 	}
 	r.Service.MarkReturn()
 	if err := ex.Here.DropRootsAside(name); err != nil {

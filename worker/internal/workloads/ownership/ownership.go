@@ -96,7 +96,7 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 	case r.HasEnded():
 	case r.State == workload.Running, r.State == workload.Stopped:
 		return errs.New(errs.Conflict, "service %s runs there again: a restored copy would be a second one", name).
-			WithNext("keep it; or stop it with `drover stop %s`, and repeat the command", name)
+			WithNext("keep it; or %s, and repeat the command", r.State.HowToStop(name))
 	default:
 		return nil
 	}

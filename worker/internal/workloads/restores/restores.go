@@ -76,7 +76,7 @@ func (rs *Restorer) RestoreAs(
 	}
 	if old.Alive() || old.State == records.Reserved {
 		return e.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
-			WithNext("stop it with `drover stop %s`", name)
+			WithNext("%s", old.State.HowToStop(name))
 	}
 	images, m, err := snapshot.Open(ctx, dir, key)
 	if err != nil {
