@@ -1,11 +1,16 @@
 package base
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // Claims is a set of names, of workloads or migrations, that this leader is working on. The zero value is empty.
 type Claims struct {
 	mu sync.Mutex
 	of map[string]bool
+
+	background sync.Map // by name, a channel that is closed when the work of Go has ended
 }
 
 // Take claims a name until release is called. free is false if the name is already claimed.
@@ -36,9 +41,24 @@ func (c *Claims) Taken(name string) bool {
 // Go runs f in the background under a claim of the name, unless the name is claimed already.
 func (c *Claims) Go(name string, f func()) {
 	if release, free := c.Take(name); free {
+		done := make(chan struct{})
+		c.background.Store(name, done)
 		go func() {
+			defer close(done)
 			defer release()
+			defer c.background.Delete(name)
 			f()
 		}()
+	}
+}
+
+// AwaitBackground waits until no work of Go has the name, or limit has elapsed.
+func (c *Claims) AwaitBackground(name string, limit time.Duration) {
+	value, _ := c.background.Load(name)
+	if done, is := value.(chan struct{}); is {
+		select {
+		case <-done:
+		case <-time.After(limit):
+		}
 	}
 }

@@ -1,10 +1,18 @@
 package lifecycle
 
-import "drover/internal/errs"
+import (
+	"time"
+
+	"drover/internal/errs"
+)
+
+// startIsWatched is how long a host may watch a program that already runs, before it answers the order to start it.
+const startIsWatched = 6 * time.Second
 
 // Starting claims a workload for an order that starts, changes or removes it. Two concurrent orders would mistake each
-// other's outcome for their own.
+// other's outcome for their own. It waits for a start that nobody has ordered, as after a boot.
 func (l *Lifecycle) Starting(name string) (release func(), err error) {
+	l.starts.AwaitBackground(name, startIsWatched)
 	release, free := l.starts.Take(name)
 	if !free {
 		return nil, errBusy(name)

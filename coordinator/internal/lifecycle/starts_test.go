@@ -2,6 +2,8 @@ package lifecycle
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"drover/coordinator/internal/status"
 	"drover/internal/errs"
@@ -20,4 +22,18 @@ func TestOneOrderAtATimeStartsAWorkload(t *testing.T) {
 	if _, err := l.Starting("web"); err != nil {
 		t.Errorf("an order after the first: %v", err)
 	}
+}
+
+func TestAnOrderWaitsForAStartThatNobodyHasOrdered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, ends := &Lifecycle{}, make(chan struct{})
+		l.starts.Go("web", func() { <-ends })
+		if _, err := l.Starting("web"); errs.KindOf(err) != errs.Conflict {
+			t.Errorf("beside a start that hangs: %v", err)
+		}
+		time.AfterFunc(time.Second, func() { close(ends) })
+		if _, err := l.Starting("web"); err != nil {
+			t.Errorf("beside a start that ends: %v", err)
+		}
+	})
 }
