@@ -39,6 +39,7 @@ func TestManyConnectionsAreCarriedAndRelayed(t *testing.T) {
 	pid := hosttest.Run(t, s.Alpha.Host, "sh", "-c", start, clients.EchoServer)
 	fixture.AwaitSh(t, s.Alpha.Host, "both processes listen", `[ "$(grep -c ':1B58 0*:0000 0A' /proc/net/tcp6)" = 2 ]`)
 	s.drover("adopt relayed --host alpha --network site --pid " + pid)
+	s.LeaveClients(t, "relayed")
 	s.Do(t, "run", "own", "--host", "alpha", "--network", "site", "--publish", "7100:7000", "--", "python3", "-c", clients.EchoServer)
 	for name, address := range map[string]string{"relayed": s.door("alpha", 7000), "own": s.door("alpha", 7100)} {
 		t.Run(name, func(t *testing.T) {

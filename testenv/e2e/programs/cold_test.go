@@ -90,7 +90,8 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 		t.Errorf("the doctor says %+v", report)
 	}
 	on(t, s.Beta, "touch /etc/no-ring")
-	staysPut(t, s, "ring", "beta", "no ring here")
+	staysPut(t, s, "ring", "beta", "in the log of the target's worker")
+	soon(t, s.Beta, "journalctl | grep -q 'no ring here'")
 	on(t, s.Beta, "rm /etc/no-ring")
 	fixture.Dial(t, s.Client, "10.77.0.63:7000")
 	fails(t, s, nil, "drain", "alpha")

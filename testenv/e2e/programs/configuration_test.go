@@ -26,7 +26,7 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	const etc = "find /etc/nginx* -printf '%p:%m:%l\\n' | sort | cksum"
 	betas := on(t, s.Beta, etc)
 	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
-	finds(t, doctorAccepts(t, s, "web", "beta"), "GO start files", "sites-enabled/shop", "nice.conf")
+	finds(t, doctorRefuses(t, s, "web", "beta"), "GO start files", "sites-enabled/shop", "nice.conf")
 	s.Do(t, "update", "web", "--no-find-volumes")
 	report := doctorRefuses(t, s, "web", "beta")
 	finds(t, report, "NO-GO configuration", "nice.conf", "--accept differs:nginx.service")
