@@ -35,6 +35,7 @@ func sleepsThroughAll(t *testing.T, s *fixture.Cluster, name string) {
 // The kernel does not wait for the filler at the word of a lock with priority inheritance.
 func noCallEndsWhileMemoryIsFilledIn(t *testing.T, s *fixture.Cluster) {
 	s.Do(t, "run", "waiter", "--host", "alpha", "--", "waiter")
+	s.Do(t, "update", "waiter", "--accept", "ipc:SEM_UNDO")
 	hosttest.Eventually(t, "the timeouts are over", func() bool {
 		said := output(t, s, "waiter")
 		return strings.Contains(said, "expect ") && strings.Count(said, "/timeout/") == 2*strings.Count(said, "ended ")

@@ -173,6 +173,7 @@ func resetsCrowd(t *testing.T, s *fixture.Cluster) {
 	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
 	host, _, _ := strings.Cut(s.Alpha.Options.Address, "/")
 	stays, moves := connectCrowd(t, s, host+":7000", clients.Echo), connectCrowd(t, s, "10.77.0.63:7000", clients.Echo)
+	s.LeaveClients(t, "crowd")
 	if a := s.Ask(t, "migrate", "crowd", "--to", "beta"); !a.Is(errs.Refused) {
 		t.Fatalf("a move that would break connections: %s", a)
 	}

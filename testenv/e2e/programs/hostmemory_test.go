@@ -181,6 +181,7 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 	on(t, s.Alpha, "systemctl start "+lifeUnit)
 	sql(s.Alpha, "create table t as select generate_series(1, 100) as n")
 	s.Do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha")
+	s.LeaveClients(t, "db")
 	for i, way := range [][2]*cluster.Member{{s.Alpha, s.Beta}, {s.Beta, s.Alpha}, {s.Alpha, s.Beta}} {
 		had := strings.Split(sharedMemory(t, way[0]), "\n")
 		s.Move(t, "db", way[1].Name, [][]string{nil, {"--fill", "held"}, {"--tracker", "hash"}}[i]...)
@@ -212,6 +213,7 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 	}
 	follows(gamma, "before")
 	s.Do(t, "adopt", "standby", "--unit", lifeUnit, "--host", "gamma")
+	s.LeaveClients(t, "standby")
 	s.Refuses(t, errs.Refused, []string{primary + ":5432"}, "migrate", "standby", "--to", "alpha")
 	others := takePids(t, s.Alpha, pidsOf(t, s, "standby"))
 	s.Move(t, "standby", "alpha", "--reset-connections")
