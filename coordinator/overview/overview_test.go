@@ -184,6 +184,7 @@ func TestAPlanThatWaitsForSomethingElseThanItsMovesHasNoEnd(t *testing.T) {
 		"restore points": {waits: []reason.Reason{{Code: reason.WaitsForPoints}}, items: []api.PlanResult{item("w3", "waiting")}},
 		"its deadline":   {items: []api.PlanResult{item("w3", "failed")}},
 		"a quiet moment": {move: reason.WaitsForQuiet},
+		"a job":          {move: reason.WaitsForJob},
 		"a host":         {move: reason.WaitsForHost},
 	} {
 		s := source(nil)

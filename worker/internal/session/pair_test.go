@@ -59,6 +59,8 @@ type pair struct {
 	nice    *pace.Nice     // of copying
 	cold    coldSteps
 	images  string // where hosts look for images; "" is where they are
+
+	attached session.Attached // of workers that start from now on
 }
 
 func newPair(t *testing.T) *pair {
@@ -103,7 +105,7 @@ func (p *pair) worker(host string, trees *sessiontest.Host) *session.Registry {
 	p.t.Cleanup(func() { j.Close() })
 	r := session.New(session.Config{
 		Host: host, Boot: "now", Trees: coldHost{trees, &p.cold}, Journal: j, Tracker: sessiontest.Tracker, Images: cmp.Or(p.images, p.dirs[host]),
-		MemoryFree: func() (int64, error) { return p.free.Load(), nil }, Stores: p.stores, StillFor: p.still, Nice: p.nice,
+		MemoryFree: func() (int64, error) { return p.free.Load(), nil }, Stores: p.stores, StillFor: p.still, Nice: p.nice, Attached: p.attached,
 		Dial: func(ctx context.Context, _ string, to workerapi.Peer, sent pki.Transfer, _ string) (net.Conn, error) {
 			return p.dial(ctx, host, to, sent)
 		},
@@ -195,11 +197,15 @@ func (p *pair) restart(host string) {
 
 func (p *pair) request(r migration.Role) workerapi.OpenRequest {
 	spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{"redis-server"}}
-	return workerapi.OpenRequest{
+	req := workerapi.OpenRequest{
 		Migration: p.id, Role: r, Epoch: at, Boot: p.boot, Spec: spec,
 		Source: workerapi.Peer{Host: "alpha", Address: "alpha:7202"}, Target: workerapi.Peer{Host: "beta", Address: "beta:7202"},
 		Inventory: workerapi.Inventory{Workload: name, Spec: spec, RSS: 1 << 20, Engine: engine.Features{LazyPages: p.lazy}}, Options: p.opts,
 	}
+	if p.attached != nil {
+		req.Inventory.Attached = []byte("{}")
+	}
+	return req
 }
 
 func (p *pair) open() {

@@ -85,6 +85,12 @@ func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 			t.Errorf("while it waits, got\n%s", text)
 		}
 	}
+	m.Progress.Waits = reason.New(reason.WaitsForJob, "waiting for import.timer")
+	for _, text := range []string{strings.Join(MigrationProgress(m).block(), "\n"), MigrationProgress(m).line()} {
+		if !strings.Contains(text, "import.timer") {
+			t.Errorf("while it waits for a job, got\n%s", text)
+		}
+	}
 }
 
 func TestErrorsAreOneLineAndANextStep(t *testing.T) {
