@@ -16,6 +16,8 @@ var switchedFaults = []switched{
 		{"worker/internal/session/live_hold.go", "\ts := l.src\n", "\tif FAULT { return }\n\ts := l.src\n"}},
 		drawing{"db", "^migrate: .*1s$|^protect: .*detach", 45,
 			`by eve`, "60s"}, "1: db executes on"},
+	{"a rollback discards acknowledged writes", []edit{{stays, "\treturn said.Unchanged\n", "\treturn FAULT || said.Unchanged\n"}},
+		drawing{"web,store", "^crash-in-probation: web", 2, `crash-in-probation`, "60s"}, "2: .* has lost"},
 	{"a crash's successor replaces the last point", []edit{{"worker/internal/snapshot/points/epochs.go",
 		"retention.SameTree(p.Time, p.Started, later.Started)", "(FAULT || retention.SameTree(p.Time, p.Started, later.Started))"}},
 		drawing{"memo", "^crash: memo$|^label workload", 2,
