@@ -20,7 +20,7 @@ const (
 
 // Probing says how a drill finds out whether a workload works.
 type Probing struct {
-	Probes []workerapi.Probe `json:"probes,omitempty"`    // if empty, a running workload passes
+	Probes []workerapi.Probe `json:"probes,omitempty"`    // if empty, a drill probes the listening ports
 	Within time.Duration     `json:"within_ns,omitempty"` // for all probes to pass; 0 is 30 s
 }
 

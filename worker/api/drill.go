@@ -12,8 +12,8 @@ import (
 
 // DrillRequest asks for a drill: restore a workload from a restore point in isolation, probe it, and remove it.
 type DrillRequest struct {
-	Dir    string  `json:"dir"` // Point.Dir
-	Probes []Probe `json:"probes,omitempty"`
+	Dir    string  `json:"dir"`              // Point.Dir
+	Probes []Probe `json:"probes,omitempty"` // none probes the TCP ports on which the copy listens
 	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration `json:"within_ns,omitempty"`
 	Key    atrest.Secret `json:"key,omitempty" since:"2"` // decrypts the point; see Protection

@@ -93,7 +93,11 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if copied.Address = own.here.Address(isolated); saved != nil {
 			copied.Inner = managers.InnerPorts(*saved)
 		}
-		report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+		if len(req.Probes) == 0 {
+			report.Probes, failed = copied.AskPorts(ctx, req.Within, report.Began)
+		} else {
+			report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+		}
 		defer func() { _ = set.Wait(ctx, drill.Probed) }() // another member's failure is in its own report
 	}
 	if ctx.Err() != nil {
