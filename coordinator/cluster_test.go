@@ -25,6 +25,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/transfer/link"
@@ -213,6 +214,10 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 			json.NewDecoder(r.Body).Decode(&h.directions)
 			return
 		}
+		if strings.HasSuffix(r.URL.Path, "/revoke-lease") {
+			h.answerRevocation(w, r)
+			return
+		}
 		if r.URL.Path == workerapi.SurveyPath {
 			h.answerSurvey(w, r)
 			return
@@ -286,6 +291,9 @@ func (h *fakeWorker) say(ctx context.Context, certs *link.Renewal, coordinators 
 			h.world.mu.Lock()
 			h.bandwidth, h.forget = reply.Bandwidth, reply.Forget
 			h.fence(reply.Outdated)
+			for name, epoch := range reply.Succeeded {
+				h.promises.Revoke(name, lease.Revocation{Grant: lease.Grant{Epoch: epoch}}, time.Now())
+			}
 			h.world.mu.Unlock()
 		}
 		cancel()

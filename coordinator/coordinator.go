@@ -98,7 +98,7 @@ func New(cfg Config) (*Coordinator, error) {
 	}}
 	c.members = members.New(c.node, members.Config{
 		Advertise: cfg.Advertise, Peers: cfg.Peers, Witness: cfg.Witness, Reads: cfg.Reads, ReplacedFile: cfg.replacedFile(),
-		Identity: cfg.Identity, SaveIdentity: cfg.SaveIdentity,
+		DataDir: cfg.DataDir, Identity: cfg.Identity, SaveIdentity: cfg.SaveIdentity,
 		Authority: cfg.Authority, NextAuthority: cfg.NextAuthority, SaveAuthorities: cfg.SaveAuthorities,
 	})
 	c.relay = heartbeats.NewRelay(c.node, c.receiver)

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -37,9 +38,14 @@ func (c *cluster) claimAt(m *member, host string, holds uint64) (lease.Answer, e
 // confirmLease returns a time before alpha's last claim.
 func (c *cluster) confirmLease() time.Time {
 	c.t.Helper()
-	granted, sent := must(c.claimAt(c.leader(), "alpha", 0))(c.t), time.Now()
-	must(c.claimAt(c.leader(), "alpha", granted.ID))(c.t)
-	c.waitFor("the lease is confirmed", func() bool { return c.redisNow().Lease.Confirmed })
+	var sent time.Time
+	var holds uint64
+	c.waitFor("the lease is confirmed", func() bool {
+		sent = time.Now()
+		holds = cmp.Or(must(c.claimAt(c.leader(), "alpha", holds))(c.t).ID, holds)
+		l := c.redisNow().Lease
+		return l.Confirmed && l.ID == holds && len(l.Guarantors.Current()) > 0 && !l.Guarantors.Changing()
+	})
 	return sent
 }
 

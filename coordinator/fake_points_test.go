@@ -24,6 +24,7 @@ type fakePoints struct {
 
 	released bool // it has given its services back to their managers
 	full     bool
+	memory   int64     // that each tree takes, as its points say too
 	broken   error     // is what it answers to each point
 	started  time.Time // its worker
 }
@@ -77,6 +78,7 @@ func (h *fakeWorker) takeAfter(d time.Duration, name string, now *fakeTaking) {
 			return
 		}
 		point := workerapi.Point{Workload: name, Epoch: t.epoch, Source: h.name, Time: time.Now().UTC(), Bytes: 1 << 20, Order: now.order.Order}
+		point.Contents.Memory = h.points.memory
 		before := now.said.Failing
 		now.said.Late, now.said.Failing = "", map[string]workload.Failures{}
 		for _, to := range now.order.To {

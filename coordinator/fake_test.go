@@ -14,6 +14,7 @@ import (
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -53,7 +54,8 @@ func (w *world) host(name string) *fakeWorker {
 		world: w, name: name, address: name + ":7202", boot: "boot-1-" + name,
 		sessions: map[migration.ID]*fakeSession{}, trees: map[string]*fakeTree{}, copyFor: 200 * time.Millisecond, restoreFor: 30 * time.Millisecond,
 		turn: make(chan struct{}, 1), spent: map[string]migration.Epoch{}, files: map[string]bool{}, output: map[string]int{},
-		points: fakePoints{taking: map[string]*fakeTaking{}, kept: map[string][]workerapi.Point{}, keys: map[string]atrest.Secret{}},
+		promises: lease.NewLedger(map[string]lease.Grant{}, time.Now()),
+		points:   fakePoints{taking: map[string]*fakeTaking{}, kept: map[string][]workerapi.Point{}, keys: map[string]atrest.Secret{}},
 	}
 	w.hosts[name] = h
 	return h
@@ -167,6 +169,7 @@ type fakeWorker struct {
 	kept       []workerapi.Kept
 	points     fakePoints
 	drills     fakeDrills
+	promises   *lease.Ledger
 	output     map[string]int // by workload: how many lines of output its tree has written; see fake_logs_test.go
 	free       int64          // bytes of memory; 0 is 6 GiB
 	dead       bool           // its power is gone
@@ -205,6 +208,11 @@ func (h *fakeWorker) facts() workerapi.HostFacts {
 	f.PointsFull, f.Started = h.points.full, h.points.started
 	if h.free > 0 {
 		f.MemoryFree = h.free
+	}
+	for _, t := range h.trees {
+		if t.state == workload.Running {
+			f.MemoryFree -= h.points.memory
+		}
 	}
 	if !h.older {
 		f.Format = compat.Format

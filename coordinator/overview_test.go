@@ -65,6 +65,7 @@ func (c *cluster) muteSilence(d time.Duration) error {
 func TestEveryViewGivesTheSameReasonForADeadHost(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		ctx := t.Context()
+		c.keepRecoveryKeyApart()
 		alpha, _ := c.protected()
 		c.awaitHealth("ok")
 		c.burns(alpha)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -192,6 +193,37 @@ func TestWhyThereIsNoNewerPoint(t *testing.T) {
 		if st := must(c.any().Workload(t.Context(), "redis"))(t).Status.State; st != workload.Running || alpha.dead {
 			t.Errorf("it is %s", st)
 		}
+	})
+}
+
+func TestAFirstProtectionThatItsHostRefusesLeavesNothing(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("redis", "alpha")
+		c.run("web", "alpha")
+		c.world.fail(fault{host: "alpha", call: "Protect", times: 1 << 20, err: errs.New(errs.Refused, "this host takes no points")})
+		p := automatic()
+		p.With = []string{"web"}
+		protected := func() bool {
+			return must(c.leader().node.Workload("redis"))(t).Protection != nil || must(c.leader().node.Workload("web"))(t).Protection != nil
+		}
+		_, err := c.any().Protect(t.Context(), "redis", p)
+		if wantKind(t, "the request", err, errs.Failed); !strings.Contains(err.Error(), "takes no points; left unprotected: redis, web") || protected() {
+			t.Fatalf("protected is %t after: %v", protected(), err)
+		}
+
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		changed := c.leader().node.Changed()
+		go func() { // the caller is killed as soon as the record changes
+			<-changed
+			leave()
+		}()
+		before := must(c.leader().node.Workload("web"))(t).Points.Version
+		_, _ = c.any().Protect(ctx, "redis", p)
+		c.waitFor("the leader has undone it by itself", func() bool {
+			return must(c.leader().node.Workload("web"))(t).Points.Version > before && !protected()
+		})
 	})
 }
 

@@ -78,6 +78,7 @@ func TestHealthTellsWhatARebuildHasMissed(t *testing.T) {
 		t.Run(history, func(t *testing.T) {
 			inBubble(t, 3, func(t *testing.T, c *cluster) {
 				c.withHosts("alpha", "beta", "gamma")
+				c.keepRecoveryKeyApart()
 				c.runDB("alpha")
 				play := func(steps string) {
 					for step := range strings.FieldsSeq(steps) {

@@ -359,6 +359,7 @@ func TestHeldOutputThatGetsNoPointsIsAnError(t *testing.T) {
 		beta := c.addHost("beta")
 		spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Address: "10.0.0.50/24"}
 		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		c.keepRecoveryKeyApart()
 		c.protect(api.Protection{Every: time.Second, Copies: 1, HoldOutput: true})
 		if h := must(c.any().Health(t.Context()))(t); h.Status != api.HealthOK {
 			t.Fatalf("while points come: %+v", h)

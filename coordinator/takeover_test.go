@@ -192,6 +192,7 @@ func TestAWorkloadThatIsTakenOverFromItsPointsHasNotGoneDownWithAHostThatAnswers
 func TestAPointWhoseKeyTheRecordLacksIsAnErrorUntilTheKeyIsLearnt(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		_, beta := c.protected()
+		c.keepRecoveryKeyApart()
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t) // so that no further point comes
 		encrypt := func(secret atrest.Secret) {
 			c.world.mu.Lock()
@@ -203,5 +204,25 @@ func TestAPointWhoseKeyTheRecordLacksIsAnErrorUntilTheKeyIsLearnt(t *testing.T) 
 		c.awaitHealth("error; " + reason.PointKeyMissing + " workload/redis")
 		must(api.CallsOf(c.any()).TakeOver(t.Context(), "redis", api.TakeOverRequest{Keys: later}))(t)
 		c.awaitHealth("ok")
+	})
+}
+
+func TestAProtectionBeginsBackupsUnlessTheyWereEnded(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx, admin := t.Context(), api.CallsOf(c.any())
+		c.withHosts("alpha", "beta")
+		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
+			t.Fatal(err)
+		}
+		c.run("redis", "alpha")
+		c.protect(everyMinute())
+		c.waitFor("both hosts have a backup", func() bool {
+			backups := must(c.any().Cluster(ctx))(t).Backups
+			return backups != nil && backups.Every == time.Hour && len(backups.Stored) == 2
+		})
+		must(admin.ScheduleBackups(ctx, api.BackupSchedule{}))(t)
+		if backups := must(c.any().Cluster(ctx))(t).Backups; backups != nil {
+			t.Errorf("after their end, the backups are %+v", backups)
+		}
 	})
 }

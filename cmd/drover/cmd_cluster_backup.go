@@ -28,7 +28,7 @@ var pageClusterBackup = page{
 
 With FILE, the command writes one backup to a new file, or with - to standard output.
 
-With --every, --keep or --to, it sets a schedule, changes only the settings given, and waits for the first backup. The leader sends each backup to the hosts in --to, which store it in backups/CLUSTER in their state directory. It also sends one when hosts, coordinators, operators or keys have changed. drover status shows the newest, and drover health reports a failure. --stop ends the schedule and keeps the files.`,
+While any service is protected, backups go to two hosts every hour by default. With --every, --keep or --to, the command sets a schedule, changes only the settings given, and waits for the first backup. The leader sends each backup to the hosts in --to, which store it in backups/CLUSTER in their state directory. It also sends one when hosts, coordinators, operators or keys have changed. drover status shows the newest, and drover health reports a failure. --stop ends the schedule, also the default one, and keeps the files.`,
 	example: `drover cluster backup home.backup
 drover cluster backup --every 1h --keep 24x1h,30x1d --to beta,gamma
 drover cluster backup --stop`,

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,10 +25,15 @@ var pageClusterRecoveryKey = page{
 
 The cluster gets only the public half. It encrypts its backups for it, and stores each service's key with the restore points in the same way. Each protected service takes a point at once. Keep FILE away from the cluster's machines: with a backup it controls the cluster, and without it nothing survives the loss of all coordinators.
 
-Repeating the command changes nothing, and shows whether FILE is the cluster's key. After --replace, keep the old key as long as backups and off-site points from before.`,
+With only one coordinator, drover health warns until it knows that the key is elsewhere, and drover protect refuses if that machine is also a host. Show that by running this command on a machine outside the cluster, or say it by giving the public half once you have moved the file away.
+
+Repeating the command changes nothing else, and shows whether FILE is the cluster's key. After --replace, keep the old key as long as backups and off-site points from before.`,
 	example: `drover cluster recovery-key recovery.key
 drover cluster recovery-key new.key --replace`,
-	exits: exits{errs.Conflict: "the cluster has another recovery key"},
+	exits: exits{
+		errs.Conflict: "the cluster has another recovery key",
+		errs.Refused:  "the public half was given, and the key is still where drover cluster init has put it",
+	},
 }
 
 // keepApart is the advice for a new recovery key.
@@ -46,13 +54,17 @@ func (a *app) cmdClusterRecoveryKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := c.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: public, Replace: replace}); err != nil {
+		apart, err := keptApart(ctx, c, before, file, public)
+		if err != nil {
+			return err
+		}
+		if err := c.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: public, Replace: replace, Apart: apart}); err != nil {
 			if kind := errs.KindOf(err); made && (kind == errs.Conflict || kind == errs.Forbidden) { // else the record may have it
 				os.Remove(file)
 			}
 			return err
 		}
-		view := recoveryKeyView{Key: public, Already: before.RecoveryKey == public}
+		view := recoveryKeyView{Key: public, Already: before.RecoveryKey == public, Apart: apart}
 		if made {
 			view.Written = file
 		}
@@ -62,22 +74,48 @@ func (a *app) cmdClusterRecoveryKey() *cobra.Command {
 	return cmd
 }
 
+// keptApart reports whether the secret half of a recovery key is outside the cluster's machines: the command has read it
+// on another machine, or the admin says so by giving only the public half.
+func keptApart(ctx context.Context, c *cluster, st api.ClusterStatus, given string, public recoverykey.Public) (bool, error) {
+	hosts, err := c.Hosts(ctx)
+	if err != nil {
+		return false, err
+	}
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // only Linux has one, and runs members
+	boot := strings.TrimSpace(string(id))
+	member := boot != "" && (slices.ContainsFunc(st.Coordinators, func(m api.CoordinatorState) bool { return m.Boot == boot }) ||
+		slices.ContainsFunc(hosts, func(h api.Host) bool { return strings.HasPrefix(h.Facts.Boot, boot) }))
+	if !member || given != string(public) {
+		return !member, nil
+	}
+	dir, _ := clientDir("") // without a home, there is no file either
+	file := filepath.Join(dir, "recovery.key")
+	if key, err := recoverykey.Load(file, nil); err == nil && key.Public() == public {
+		return false, errs.New(errs.Refused, "the recovery key is still in %s, on a machine of the cluster", file).
+			WithNext("move it to a safe place outside the cluster, and repeat the command")
+	}
+	return true, nil
+}
+
 type recoveryKeyView struct {
 	Key     recoverykey.Public `json:"key"`
 	Written string             `json:"written,omitempty"` // the file of a new key
+	Apart   bool               `json:"apart,omitempty"`   // this command has shown it to be outside the cluster's machines
 	Already bool               `json:"already"`
 }
 
 func (v recoveryKeyView) WriteText(w io.Writer) {
 	if v.Already {
 		fmt.Fprintf(w, "%s is the cluster's recovery key already\n", v.Key)
-		return
+	} else {
+		fmt.Fprintf(w, "the cluster's recovery key is %s\n", v.Key)
 	}
-	fmt.Fprintf(w, "the cluster's recovery key is %s\n", v.Key)
 	if v.Written != "" {
 		render.Fact(w, "secret half", v.Written+"; "+keepApart)
 	}
-	render.Fact(w, "next", "drover cluster backup --every 1h")
+	if v.Apart {
+		render.Fact(w, "kept", "outside the cluster's machines")
+	}
 }
 
 // recoveryKeyFlag is --recovery-key, for a command that opens something with the secret half.

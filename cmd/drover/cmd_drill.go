@@ -20,7 +20,7 @@ var pageDrill = page{
 	short: "test the recovery of services while they keep running",
 	long: `Restores a copy of each service from its newest restore point, probes it and removes it. The service itself keeps running: the copy has an isolated network and its own files. A set is drilled as a whole.
 
-A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy only has to run.
+A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy has to accept a connection on each TCP port on which it listens.
 
 The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover list drills shows earlier reports.`,
 	more: `Services with shared volumes cannot be drilled, because the copy would write to files in use.

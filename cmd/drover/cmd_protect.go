@@ -40,7 +40,7 @@ Points are stored on hosts that pass the doctor's checks. Such a host is replace
 
 --reset restores the defaults of the settings that are not given. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points, or ends the off-site copying, only with --force.
 
-The command waits for the first point of each, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
+The command waits for the first point of each, and the first off-site one, unless --detach is given. ctrl-C ends only the wait. If the command fails otherwise, or the host refuses to take points, services that were unprotected stay so.`,
 		usual: "every keep auto lease copies to offsite tcp http command",
 		example: `drover protect web
 drover protect cache --every 10s --copies 2
@@ -52,7 +52,7 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 			errs.Failed:   "the host cannot take points, or the wait was interrupted",
 			errs.NotFound: "there is no such service or host",
 			errs.Conflict: "the service has exited or is lost, a --with service would lose a setting, or --reset would delete points or end their copying",
-			errs.Refused:  "no host can store or restore the points, or a --with service runs on another host",
+			errs.Refused:  "no host can store or restore the points, the loss of one machine would defeat the protection, or a --with service runs on another host",
 		},
 	}
 	pageUnprotect = page{
@@ -75,11 +75,13 @@ func (a *app) cmdProtect() *cobra.Command {
 	var probes probeFlags
 	var auto leaseFlags
 	var offsite offsiteFlags
-	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
+	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, typed string) (err error) {
 		name, err := c.workloadName(ctx, typed, alone)
 		if err != nil {
 			return err
 		}
+		first := firstProtections{c: c}
+		defer func() { err = first.undo(ctx, err) }()
 		one := func(name string, p api.Protection, named func(string) bool) (none api.Workload, _ error) {
 			if !reset {
 				if err := keepUnnamed(ctx, c, name, &p, named); err != nil {
@@ -99,7 +101,7 @@ func (a *app) cmdProtect() *cobra.Command {
 					return none, err
 				}
 			}
-			return c.Protect(ctx, name, p)
+			return first.protect(ctx, name, p)
 		}
 		w, with, err := setProtection{p, flags.Changed, alone, reset, one}.apply(ctx, c, name)
 		if err != nil {
@@ -182,6 +184,9 @@ func noPoint(w api.Workload) error {
 	why := reason.Find(w.Reasons, reason.PointsRefused)
 	if why.Code == "" {
 		why = reason.Find(w.Reasons, reason.LeaseRefused)
+	}
+	if why.Code == "" && w.Newest == nil {
+		why = reason.Find(w.Reasons, reason.NoHostForPoints)
 	}
 	if why.Code == "" && render.AwaitsOffsite(w) {
 		why = reason.Find(w.Reasons, reason.OffsiteFailing)

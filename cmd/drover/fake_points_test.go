@@ -23,6 +23,8 @@ func (f *fake) takePoint(name string) {
 	case name == "broken":
 		w.Reasons = []reason.Reason{{Code: reason.PointsRefused,
 			Text: "host alpha takes no restore points of broken: it has a terminal", Command: "start it without one"}}
+	case name == "bulky":
+		w.Reasons = []reason.Reason{{Code: reason.NoHostForPoints, Text: "no host can keep restore points of bulky", Command: "make room on beta"}}
 	case w.Status.Points == nil:
 		w.Status.Points = &workload.Points{Every: w.Protection.Every}
 	case name == "slow":

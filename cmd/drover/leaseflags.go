@@ -22,9 +22,9 @@ type leaseFlags struct {
 func (f *leaseFlags) add(cmd *cobra.Command) {
 	f.cmd = cmd
 	cmd.Flags().BoolVar(&f.auto, "auto", false,
-		"recover it automatically; it is frozen whenever its host reaches no majority of the coordinators for --lease")
+		"recover it automatically; it is frozen if its host reaches neither the coordinators nor its point hosts for --lease")
 	configs.DurationVar(cmd.Flags(), &f.length, "lease", lease.Default,
-		"with --auto: how long it runs without the coordinators, 2s to 5m")
+		"with --auto: how long it runs on a host that is cut off, 2s to 5m")
 	cmd.Flags().BoolVar(&f.afresh, "or-files-only", false,
 		"with --auto: start it afresh on a point's files if its processes cannot be restored")
 }

@@ -75,7 +75,7 @@ func (s setProtection) applyTo(now api.Workload, others []api.Workload) (w api.W
 			return !had || flag == "auto" && same.Lease > 0 || flag != "with" && s.named(flag)
 		}
 		if _, err := s.protect(name, same, named); err != nil {
-			return w, nil, errs.Wrap(err, "%s is protected, but not %s of its set", now.Name, name)
+			return w, nil, errs.Wrap(err, "protect %s, of the set of %s", name, now.Name)
 		}
 	}
 	return w, slices.Concat(p.With, apart), nil

@@ -86,6 +86,8 @@ type CoordinatorState struct {
 	// LogTerm and LogIndex are those of the last entry in its log.
 	LogTerm  uint64 `json:"log_term,omitempty" since:"4"`
 	LogIndex uint64 `json:"log_index,omitempty" since:"4"`
+	// FullDisk is its state directory if the disk of that is full, and otherwise "".
+	FullDisk string `json:"full_disk,omitempty" since:"10"`
 	// Reasons say what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"3"`
 }
@@ -129,6 +131,9 @@ type HeartbeatReply struct {
 	Outdated map[string]migration.Epoch `json:"outdated,omitempty" since:"2"`
 	// Leases are the workloads whose leases the host is to ask for.
 	Leases []string `json:"leases,omitempty" since:"3"`
+	// Succeeded has the epochs of the workloads of which the host stores only points of earlier epochs. It is to renew no
+	// lease of those.
+	Succeeded map[string]migration.Epoch `json:"succeeded,omitempty" since:"10"`
 	// Pulses is set if the leader accepts pulses.
 	Pulses bool `json:"pulses,omitempty" since:"3"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.

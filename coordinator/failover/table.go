@@ -1,15 +1,17 @@
 // Package failover decides, for one leader, which leases are granted and which have expired. It reads no clock and does
 // no I/O, so the simulator runs it too.
 //
-// Three rules keep a recovered workload from running twice:
+// Four rules keep a recovered workload from running twice:
 //
 //   - A leader grants a lease only after a majority has answered that there is no newer leader.
 //   - A new leader waits the whole time from its election. A verdict is valid only in the term in which the lease ran out.
 //   - The coordinators rely on a lease only after the host has confirmed that it enforces it. The host enforces it until
 //     they have recorded its removal.
+//   - A lease that guarantors can renew has expired only once they have revoked it too; see lease.Guarantors.
 package failover
 
 import (
+	"slices"
 	"time"
 
 	"drover/coordinator/life"
@@ -59,9 +61,30 @@ func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.T
 	return lease.Answer{ID: w.Lease.ID, For: w.Lease.For}
 }
 
+// Fallback returns whom the host of a granted lease asks while no leader answers, or nil. hosts are the record's.
+func (t *Table) Fallback(l lease.Lease, hosts map[string]record.Host) *lease.Fallback {
+	if len(l.Guarantors.Current()) == 0 {
+		return nil
+	}
+	f := &lease.Fallback{Term: t.term, Guarantors: map[string]string{}}
+	for _, name := range l.Guarantors.Hosts {
+		f.Guarantors[name] = hosts[name].Address // a removed host has none, and makes no promise
+	}
+	return f
+}
+
+// Appointment returns the change that gives a lease the wanted guarantors, or nil. A confirmed lease gets them only when
+// its host claims the present ID, so that the host knows of no others than the present and the former ones.
+func Appointment(w record.Workload, c lease.Claim, wanted []string) record.Change {
+	if l := w.Lease; !slices.Equal(wanted, l.Guarantors.Current()) && (!l.Confirmed || c.Holds == l.ID) {
+		return record.LeaseGuarantors{Name: w.Name, ID: l.ID, Hosts: wanted}
+	}
+	return nil
+}
+
 // Confirmation returns the change to record for a granted claim, or nil.
 func Confirmation(w record.Workload, c lease.Claim, watchdog time.Duration) record.Change {
-	if l := w.Lease; c.Holds == l.ID && (!l.Confirmed || l.Watchdog != watchdog) {
+	if l := w.Lease; c.Holds == l.ID && (!l.Confirmed || l.Watchdog != watchdog || l.Guarantors.Changing()) {
 		return record.LeaseConfirm{Name: w.Name, ID: l.ID, Watchdog: watchdog}
 	}
 	return nil

@@ -18,7 +18,7 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 		"error error": {
 			reason.FailoverBlocked, reason.WorkloadCrashed, reason.ServiceDown,
 			reason.WorkloadLost, reason.WorkloadFenced, reason.OutputBlocked, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
-			reason.RecordBehind,
+			reason.RecordBehind, reason.DiskFull,
 			reason.WaitsForLeader, reason.WaitsForDecision,
 		},
 		"warning warning": {reason.PointsLate, reason.NoHostForPoints, reason.WaitsForMajority, "of-a-later-release"},

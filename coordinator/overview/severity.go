@@ -19,6 +19,7 @@ var severities = map[string]struct {
 	reason.ServiceDown:      {is: api.HealthError},
 	reason.WaitsForRestart:  {api.HealthWarning, time.Minute},
 	reason.FailoverBlocked:  {is: api.HealthError},
+	reason.DiskFull:         {is: api.HealthError},
 	reason.PointDamaged:     {is: api.HealthError},
 	reason.PointKeyMissing:  {is: api.HealthError},
 	reason.OlderDamaged:     {is: api.HealthWarning},

@@ -68,11 +68,13 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 	mayStay := func(h Host) bool {
 		return !slices.ContainsFunc(set, func(w record.Workload) bool { return !v.mayStay(w, h) })
 	}
+	// The loss of such a host would end both ways to renew the lease: by the leader, and by its own promises.
+	risky := func(h Host) bool { return w.Auto() && h.NeededForMajority }
 	keepers := v.keepers(w)
-	if len(keepers) == w.Protection.Copies && !slices.ContainsFunc(keepers, func(h Host) bool { return !mayStay(h) }) {
+	if len(keepers) == w.Protection.Copies && !slices.ContainsFunc(keepers, func(h Host) bool { return !mayStay(h) || risky(h) }) {
 		return keepers, reason.Reason{} // as nearly always: no other host need be looked at
 	}
-	var stay, fresh, doubtful []Host
+	var stay, fresh, lastResort, doubtful []Host
 	var not []string
 	fix := ""
 	for _, name := range slices.Sorted(maps.Keys(v.Hosts)) {
@@ -92,6 +94,8 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 			}
 		}
 		switch keeps := slices.ContainsFunc(keepers, func(k Host) bool { return k.Name == name }); {
+		case risky(h) && (keeps && mayStay(h) || why == ""):
+			lastResort = append(lastResort, h)
 		case keeps && mayStay(h):
 			stay = append(stay, h)
 		case why == "":
@@ -103,18 +107,19 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 			not = append(not, name+" "+why)
 		}
 	}
-	if w.Protection.HoldOutput && len(stay)+len(fresh) > 0 { // clients would wait for a silent host
+	good := len(stay) + len(fresh) + len(lastResort)
+	if w.Protection.HoldOutput && good > 0 { // clients would wait for a silent host
 		doubtful = nil
 	}
 	var chosen []Host
-	for _, some := range [][]Host{stay, fresh, doubtful} {
+	for _, some := range [][]Host{stay, fresh, lastResort, doubtful} {
 		slices.SortStableFunc(some, func(a, b Host) int {
 			return cmp.Or(newest(b, w).Compare(newest(a, w)), cmp.Compare(b.DiskFree, a.DiskFree))
 		})
 		chosen = append(chosen, some[:min(len(some), w.Protection.Copies-len(chosen))]...)
 	}
 	slices.SortFunc(chosen, func(a, b Host) int { return strings.Compare(a.Name, b.Name) })
-	if good := len(stay) + len(fresh); good < w.Protection.Copies {
+	if good < w.Protection.Copies {
 		return chosen, tooFew(w, good, not, fix)
 	}
 	return chosen, reason.Reason{}

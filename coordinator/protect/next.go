@@ -74,6 +74,8 @@ type Host struct {
 	DiskFree      int64
 	Full          bool // it accepts points of no more workloads
 	Points        []workerapi.KeptPoints
+	// NeededForMajority says that the coordinators have no majority without its machine.
+	NeededForMajority bool
 }
 
 // Order tells a workload's owner which points to take and where to send them.

@@ -2,6 +2,9 @@ package record
 
 import "drover/coordinator/api"
 
+// DefaultBackupsFormat is the first format in which backups are made unless an admin has ended them.
+const DefaultBackupsFormat = 10
+
 // BackupsSet sets the schedule of the record's backups. nil ends it.
 type BackupsSet struct {
 	Schedule *api.BackupSchedule `json:"schedule,omitempty"`
@@ -22,5 +25,6 @@ func (b BackupsSet) apply(s *State, _ meta) error {
 		}
 	}
 	s.Backups = b.Schedule
+	s.NoBackups = b.Schedule == nil && s.FormatNow() >= DefaultBackupsFormat
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/model/lease"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
@@ -84,6 +85,8 @@ const (
 	TypeNetworkAdd    Type = "network-add"
 	TypeNetworkRemove Type = "network-remove"
 	TypeHostTunnel    Type = "host-tunnel"
+
+	TypeLeaseGuarantors Type = "lease-guarantors"
 )
 
 // since maps each command type that the first record format lacks to the format that introduced it. An older
@@ -127,6 +130,8 @@ var since = map[Type]int{
 	TypeNetworkAdd:    routes.Format,
 	TypeNetworkRemove: routes.Format,
 	TypeHostTunnel:    routes.Format,
+
+	TypeLeaseGuarantors: lease.Format,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -229,6 +234,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeNetworkAdd:    decode[NetworkAdd],
 	TypeNetworkRemove: decode[NetworkRemove],
 	TypeHostTunnel:    decode[HostTunnel],
+
+	TypeLeaseGuarantors: decode[LeaseGuarantors],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

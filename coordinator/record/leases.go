@@ -21,7 +21,11 @@ func (s *State) leaseFor(w Workload) *lease.Lease {
 	case w.Migration != "" || w.Life != Started:
 		return nil
 	}
-	return &lease.Lease{ID: s.nextLeaseID(), Epoch: w.Epoch, For: w.Protection.Lease}
+	next := &lease.Lease{ID: s.nextLeaseID(), Epoch: w.Epoch, For: w.Protection.Lease}
+	if w.Lease != nil && w.Lease.Epoch == w.Epoch {
+		next.Guarantors = w.Lease.Guarantors.Settled()
+	}
+	return next
 }
 
 // nextLeaseID returns a number that no earlier command has used.
@@ -40,7 +44,7 @@ func (s *State) changeLease(name string, id uint64, change func(*lease.Lease)) e
 	return nil
 }
 
-// LeaseConfirm records that a workload's host enforces its lease.
+// LeaseConfirm records that a workload's host enforces its lease, and asks no former guarantors.
 type LeaseConfirm struct {
 	Name     string        `json:"name"`
 	ID       uint64        `json:"id"`
@@ -51,7 +55,31 @@ func (LeaseConfirm) kind() Type        { return TypeLeaseConfirm }
 func (c LeaseConfirm) subject() string { return c.Name }
 
 func (c LeaseConfirm) apply(s *State, _ meta) error {
-	return s.changeLease(c.Name, c.ID, func(l *lease.Lease) { l.Confirmed, l.Watchdog = true, c.Watchdog })
+	return s.changeLease(c.Name, c.ID, func(l *lease.Lease) {
+		l.Confirmed, l.Watchdog = true, c.Watchdog
+		l.Guarantors = l.Guarantors.Settled()
+	})
+}
+
+// LeaseGuarantors gives a lease other guarantors, and a new ID by which its host confirms them. If the lease is confirmed,
+// the host must have claimed it under its present ID.
+type LeaseGuarantors struct {
+	Name  string   `json:"name"`
+	ID    uint64   `json:"id"`
+	Hosts []string `json:"hosts,omitempty"`
+}
+
+func (LeaseGuarantors) kind() Type        { return TypeLeaseGuarantors }
+func (g LeaseGuarantors) subject() string { return g.Name }
+
+func (g LeaseGuarantors) apply(s *State, _ meta) error {
+	return s.changeLease(g.Name, g.ID, func(l *lease.Lease) {
+		next := lease.Guarantors{Hosts: g.Hosts}
+		if l.Confirmed {
+			next.Former = l.Guarantors.Current()
+		}
+		l.ID, l.Guarantors = s.nextLeaseID(), &next
+	})
 }
 
 // LeaseReissue gives a lease a new ID, so that it can be granted again after the leader has revoked it. A recovery that
@@ -72,16 +100,20 @@ func (r LeaseReissue) apply(s *State, _ meta) error {
 type Expiry struct {
 	ID   uint64 `json:"id"`
 	Term uint64 `json:"term"` // in any other term another leader may have granted it
+	// Revoked are the guarantors that have revoked the lease, and whose last promise has ended.
+	Revoked []string `json:"revoked,omitempty" since:"10"`
 }
 
-// proves returns an error unless e is about w's current lease and from the current Raft term. Only then does the expiry
-// prove that w's tree has stopped.
+// proves returns an error unless e is about w's current lease, from the current Raft term, and has its guarantors' word.
+// Only then does the expiry prove that w's tree has stopped.
 func (e Expiry) proves(w Workload, c meta) error {
 	switch {
 	case w.Lease == nil || w.Lease.ID != e.ID:
 		return conflict("%s has no lease %d", w.Name, e.ID)
 	case e.Term != c.term:
 		return conflict("the lease of %s ran out in term %d, and may have been renewed since", w.Name, e.Term)
+	case !w.Lease.Guarantors.StoppedBy(e.Revoked):
+		return conflict("the guarantors of %s may still renew its lease", w.Name)
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ import (
 // RecoveryKeySet sets the public half of the recovery key.
 type RecoveryKeySet struct {
 	Key     recoverykey.Public `json:"key"`
-	Replace bool               `json:"replace,omitempty"` // else it is refused if there is another
+	Replace bool               `json:"replace,omitempty"`          // else it is refused if there is another
+	Apart   bool               `json:"apart,omitempty" since:"10"` // see State.RecoveryKeyApart
 }
 
 func (RecoveryKeySet) kind() Type        { return TypeRecoveryKey }
@@ -26,6 +27,7 @@ func (k RecoveryKeySet) apply(s *State, _ meta) error {
 		return conflict("the cluster has another recovery key, %s", s.RecoveryKey).
 			WithNext("add --replace; keep the old key as long as its backups and restore points")
 	}
+	s.RecoveryKeyApart = k.Apart || s.RecoveryKeyApart && s.RecoveryKey == k.Key
 	s.RecoveryKey = k.Key
 	return nil
 }

@@ -54,10 +54,14 @@ type State struct {
 	// RecoveryKey is the public key that encrypts backups of the record and the keys of restore points; "" if none is
 	// set.
 	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
+	// RecoveryKeyApart says that an admin has shown the secret half to be kept outside the cluster's machines.
+	RecoveryKeyApart bool `json:"recovery_key_apart,omitempty" since:"10"`
 	// Discards are the orders to drop restore points that are still to be carried out. The list is replaced, not changed.
 	Discards []Discard `json:"discards,omitempty" since:"5"`
-	// Backups is nil unless they are scheduled. It is replaced, not changed.
+	// Backups is nil unless an admin has scheduled them. It is replaced, not changed.
 	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
+	// NoBackups says that an admin has ended the backups. Otherwise they have a default schedule while Backups is nil.
+	NoBackups bool `json:"no_backups,omitempty" since:"10"`
 	// Unmanaged are the rules for services that are not workloads. Its lists are replaced, not changed.
 	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero" since:"7"`
 	Routing   Routing            `json:"routing,omitzero" since:"8"`

@@ -1,10 +1,11 @@
 package mutations
 
 const (
-	leaseTerms  = "internal/model/lease/lease.go"
-	leaseTable  = "coordinator/failover/table.go"
-	leaseRecord = "coordinator/record/leases.go"
-	leaseSim    = "./testenv/sim/leasesim -schedules 20000"
+	leaseTerms   = "internal/model/lease/lease.go"
+	leasePromise = "internal/model/lease/promise.go"
+	leaseTable   = "coordinator/failover/table.go"
+	leaseRecord  = "coordinator/record/leases.go"
+	leaseSim     = "./testenv/sim/leasesim -schedules 20000"
 )
 
 func init() { breakages = append(breakages, leaseBreakages...) }
@@ -23,4 +24,11 @@ var leaseBreakages = []breakage{
 	{"lease: any claim confirms it", []edit{{leaseTable, "c.Holds == l.ID && ", ""}}, leaseSim},
 	{"lease: a verdict of another term stands", []edit{{leaseRecord, "case e.Term != c.term:", "case false:"}}, leaseSim},
 	{"lease: a verdict on another one stands", []edit{{leaseRecord, " || w.Lease.ID != e.ID", ""}}, leaseSim},
+	{"lease: a verdict needs no guarantor", []edit{{leaseRecord, "case !w.Lease.Guarantors.StoppedBy(e.Revoked):", "case false:"}}, leaseSim},
+	{"lease: the last promise is not waited for", []edit{{leaseTerms, "idle[host] >= l.Wait()", "true"}}, leaseSim},
+	{"lease: one guarantor's promise renews it", []edit{{leasePromise, "!slices.Contains(by, host)", "len(by) == 0 || host == \"\""}}, leaseSim},
+	{"lease: promised after its revocation", []edit{{leasePromise, "if l.Revoked[workload].Covers(g) {", "if false {"}}, leaseSim},
+	{"lease: a new worker has promised nothing", []edit{{leasePromise, "return now.Sub(l.opened)", "return time.Hour"}}, leaseSim},
+	{"lease: former guarantors are forgotten at once", []edit{{leasePromise, " && stopped(g.Former)", ""}}, leaseSim},
+	{"lease: guarantors change twice unconfirmed", []edit{{leaseTable, " && (!l.Confirmed || c.Holds == l.ID)", ""}}, leaseSim},
 }

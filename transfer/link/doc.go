@@ -14,6 +14,7 @@
 //	drover-api                  worker       coordinators
 //	drover-pages, drover-files  worker       the source of an open migration
 //	drover-points               worker       a host that may send one workload's restore points
+//	drover-promises             worker       workers
 //	drover-raft                 coordinator  coordinators
 //
 // A target accepts pages only if all five fields of the source's pki.Transfer match an open migration. That certificate

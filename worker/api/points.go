@@ -117,6 +117,8 @@ type Contents struct {
 	Lacks string `json:"lacks,omitempty"`
 	// FilesOnly says why the point has no processes, or is "". A recovery then starts the workload on the point's files.
 	FilesOnly string `json:"files_only,omitempty" since:"9"`
+	// Memory is how many bytes of memory the tree takes once it is restored, or 0 if that is not known.
+	Memory int64 `json:"memory,omitempty" since:"10"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
@@ -76,6 +77,12 @@ type Calls interface {
 	PointSpec(ctx context.Context, name string, key atrest.Secret) (workload.Spec, error)
 	// StoreBackup stores a piece of an encrypted backup of the record. It returns the backup's path.
 	StoreBackup(ctx context.Context, piece BackupPiece) (string, error)
+
+	// Calls for the leases of other hosts.
+
+	// RevokeLease ends this host's promises for a workload's lease, also after a reboot. It returns how long ago the host
+	// may have made the last one.
+	RevokeLease(ctx context.Context, name string, r lease.Revocation) (time.Duration, error)
 
 	// Calls for off-site restore points, and for the files in any point.
 
@@ -309,6 +316,9 @@ var (
 		})
 	callVerifyPoints = call.NameBody(row("POST /v1/workloads/{name}/verify-points"), Calls.VerifyPoints)
 
+	// Leases.
+	callRevokeLease = call.NameBody(row("POST /v1/workloads/{name}/revoke-lease"), Calls.RevokeLease)
+
 	// The loss of all coordinators.
 	callRemains   = call.Name(row("GET /v1/workloads/{name}/remains"), Calls.Remains)
 	callPointSpec = call.NameBody(row("POST /v1/workloads/{name}/points/spec"),
@@ -449,6 +459,10 @@ func (c client) KeepSource(ctx context.Context, id migration.ID, epoch migration
 
 func (c client) VerifyPoints(ctx context.Context, name string, req VerifyRequest) (Verified, error) {
 	return callVerifyPoints(ctx, c.http, name, req)
+}
+
+func (c client) RevokeLease(ctx context.Context, name string, r lease.Revocation) (time.Duration, error) {
+	return callRevokeLease(ctx, c.http, name, r)
 }
 
 func (c client) Unmanaged(ctx context.Context) ([]Service, error) {

@@ -33,7 +33,8 @@ type Backups struct {
 
 	mu    sync.Mutex
 	hosts map[string]progress
-	// substitutes take the backups of the schedule's removed hosts. Changing them takes both locks.
+	// substitutes take the backups of the schedule's removed hosts, or all of the default schedule. Changing
+	// them takes both locks.
 	substitutes []string
 }
 
@@ -103,16 +104,22 @@ func (b *Backups) found(ctx context.Context) {
 // Report adds the recovery key and the backups to the cluster's status. A new cluster answers a moment before its
 // founding key is in the record, and must not ask for another key then.
 func (b *Backups) Report(st *api.ClusterStatus) {
-	var schedule *api.BackupSchedule
-	if b.node.Read(func(s *record.State) { st.RecoveryKey, schedule = cmp.Or(s.RecoveryKey, b.founding), s.Backups }); schedule == nil {
+	var schedule api.BackupSchedule
+	var present, removed []string
+	b.node.Read(func(s *record.State) {
+		st.RecoveryKey, schedule = cmp.Or(s.RecoveryKey, b.founding), scheduleOf(s)
+		present, removed = splitRemoved(s, schedule.To)
+	})
+	if schedule.Every == 0 {
 		return
 	}
-	st.Backups = &api.Backups{BackupSchedule: *schedule}
-	var present, removed []string
-	b.node.Read(func(s *record.State) { present, removed = splitRemoved(s, schedule.To) })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	hosts := slices.Concat(present, b.substitutes)
+	if len(schedule.To) == 0 {
+		schedule.To = hosts
+	}
+	st.Backups = &api.Backups{BackupSchedule: schedule}
 	if len(removed) > 0 {
 		st.Reasons = append(st.Reasons, namesRemoved(removed, hosts))
 	}

@@ -14,6 +14,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/model/retention"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -24,6 +25,21 @@ const (
 	storeWithin = 5 * time.Minute
 	chosenHosts = 2 // if the schedule names none
 )
+
+// scheduleOf returns the record's schedule, the default one, or the zero schedule. The default names no hosts. It begins
+// with the first protection, so a new cluster does not replace an earlier one's backups merely because hosts have joined.
+func scheduleOf(s *record.State) api.BackupSchedule {
+	if s.Backups != nil {
+		return *s.Backups
+	}
+	if s.NoBackups || s.RecoveryKey == "" || s.FormatNow() < record.DefaultBackupsFormat {
+		return api.BackupSchedule{}
+	}
+	for range s.Protected() {
+		return api.BackupSchedule{Every: time.Hour, Keep: retention.Rule{{Count: 24, For: time.Hour}, {Count: 30, For: 24 * time.Hour}}}
+	}
+	return api.BackupSchedule{}
+}
 
 // progress is what this leader has sent to one host.
 type progress struct {
@@ -138,12 +154,15 @@ func (b *Backups) round(ctx context.Context, all bool) error {
 	var now [sha256.Size]byte
 	var present, removed []string
 	b.node.Read(func(s *record.State) {
-		if s.Backups != nil {
-			schedule, now = *s.Backups, basis(s)
+		if schedule = scheduleOf(s); schedule.Every > 0 {
+			now = basis(s)
 			present, removed = splitRemoved(s, schedule.To)
 		}
 	})
 	substitutes := b.chooseSubstitutes(len(removed), schedule.To)
+	if schedule.Every > 0 && len(schedule.To) == 0 {
+		substitutes = b.choose(b.node.View(), chosenHosts, nil)
+	}
 	b.mu.Lock()
 	b.substitutes = substitutes
 	for _, host := range removed {

@@ -77,8 +77,12 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 // boundProblems returns a copy with truncated texts. Any code that a host is not expected to report, such as a newer
 // release's, becomes reason.RepairFailed, because views and plans act on some codes.
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
+	known := []string{
+		reason.VolumeMissing, reason.MountPending, reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped,
+		reason.DiskFull,
+	}
 	for _, p := range all[:min(len(all), maxProblems)] {
-		if !slices.Contains([]string{reason.VolumeMissing, reason.MountPending, reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped}, p.Code) {
+		if !slices.Contains(known, p.Code) {
 			p.Code = reason.RepairFailed
 		}
 		out = append(out, reason.Reason{Code: p.Code, Text: base.Short(p.Text), Since: p.Since, Command: base.Short(p.Command)})

@@ -24,10 +24,10 @@ func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
 func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said := make([]reason.Reason, 100)
 	said[0].Code, said[1].Code, said[2].Code = reason.NetworkOverlaps, reason.HostSilent, reason.StartFilesDiffer
-	said[3].Code, said[4].Code = reason.ServiceDown, reason.ServiceStopped
+	said[3].Code, said[4].Code, said[5].Code = reason.ServiceDown, reason.ServiceStopped, reason.DiskFull
 	got := boundProblems(said)
-	if !reflect.DeepEqual(got[3:5], said[3:5]) {
-		t.Errorf("a project's problems became %+v", got[3:5])
+	if !reflect.DeepEqual(got[3:6], said[3:6]) {
+		t.Errorf("the problems of a project and a disk became %+v", got[3:6])
 	}
 	if len(got) != maxProblems || got[0].Code != reason.NetworkOverlaps || got[1].Code != reason.RepairFailed || got[2].Code != reason.StartFilesDiffer {
 		t.Errorf("got %+v", got)

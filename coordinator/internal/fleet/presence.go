@@ -254,6 +254,13 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	return out
 }
 
+// CanFailOver reports whether a host other than its owner answers, and has a restore point of a workload.
+func (p *presence) CanFailOver(w record.Workload, now time.Time) bool {
+	return slices.ContainsFunc(p.PointHosts(w.Name), func(host string) bool {
+		return host != w.Owner && w.Explains(host, p.Kept(host, w.Name)) && !p.Silent(host, now)
+	})
+}
+
 // PointHosts returns the hosts that report restore points of a workload, sorted by name.
 func (p *presence) PointHosts(name string) (hosts []string) {
 	p.mu.Lock()

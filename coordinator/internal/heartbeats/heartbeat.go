@@ -4,6 +4,7 @@ package heartbeats
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -103,6 +104,9 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	var starting, asking, outdated, ahead []record.Workload
 	rc.node.Read(func(s *record.State) {
 		reply, starting = expected(s, hb)
+		reply.Leases = slices.DeleteFunc(reply.Leases, func(of string) bool { // a lease begins with the first stored point
+			return !s.Workloads[of].Lease.Confirmed && !rc.fleet.CanFailOver(s.Workloads[of], now)
+		})
 		if t := hb.Facts.Tunnel; len(s.Routing.Networks) > 0 && t.Tunnel.IsValid() && t.Tunnel != host.Tunnel.Tunnel && settled {
 			news = append(news, record.HostTunnel{Name: name, Member: t.Member})
 		}
@@ -141,6 +145,7 @@ func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, star
 	name := hb.Facts.Name
 	reply = api.HeartbeatReply{
 		Epochs: make(map[string]migration.Epoch, len(s.Owned(name))), Bandwidth: s.Hosts[name].Bandwidth, Outdated: outdated(s, hb),
+		Succeeded: succeeded(s, hb),
 	}
 	if hb.Facts.Format >= routes.Format {
 		reply.Routes, reply.Cordoned = s.RoutesSince(hb.Facts.Routes), s.Hosts[name].Cordoned
@@ -163,6 +168,18 @@ func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, star
 		}
 	}
 	return reply, starting
+}
+
+// succeeded returns api.HeartbeatReply.Succeeded. A person's word can end a lease without its guarantors: by a recovery,
+// the removal of a host or a rebuild. If the old host runs after all, it must not go on with their promises.
+func succeeded(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
+	found := map[string]migration.Epoch{}
+	for _, kept := range hb.Facts.Points {
+		if w := s.Workloads[kept.Workload]; w.Epoch > kept.Epoch {
+			found[w.Name] = w.Epoch
+		}
+	}
+	return found
 }
 
 // outdated returns the workloads of a heartbeat whose trees must not run on that host, with their epochs.

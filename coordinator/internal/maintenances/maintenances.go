@@ -44,8 +44,7 @@ type Maintenances struct {
 	lifecycle Restarter
 	restarts  restarts
 
-	waits      sync.Map // a waitsAt by the maintenance's name
-	voterBoots sync.Map // the last boot id of each coordinator, for when it answers late
+	waits sync.Map // a waitsAt by the maintenance's name
 }
 
 // New returns the Maintenances for a new leadership term.

@@ -2,37 +2,28 @@ package maintenances
 
 import (
 	"context"
-	"net"
-	"strings"
 
-	"drover/coordinator/api"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/maintain"
 	"drover/coordinator/record"
 )
 
-// quorum queries the voting coordinators, and finds the hosts that run on the same machine as each. It matches them by
-// the kernel's boot id, or by address, which covers a coordinator that reports no boot id.
+// quorum queries the voting coordinators, and finds the hosts that run on the same machine as each.
 func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
 	for _, server := range ms.node.Servers() {
 		if !server.Voter {
 			continue
 		}
-		v, said := maintain.Voter{Name: server.Name, Up: true}, []api.CoordinatorState{ms.members.Self()}
+		v := maintain.Voter{Name: server.Name, Up: true}
 		if server.Name != ms.node.Name {
 			applied := ms.node.Applied()
 			st, err := ms.members.AskPeer(ctx, server.Peer)
-			v.Up, said = err == nil && st.Leader != "" && st.Index+members.MaxBehind >= applied, st.Coordinators
+			v.Up = err == nil && st.Leader != "" && st.Index+members.MaxBehind >= applied
 		}
-		if len(said) == 1 && said[0].Boot != "" {
-			ms.voterBoots.Store(server.Name, said[0].Boot)
-		}
-		boot, _ := ms.voterBoots.Load(server.Name)
 		ms.node.Read(func(s *record.State) {
 			out := s.HostsOut()
 			for name, h := range s.Hosts {
-				kernel, _, _ := strings.Cut(ms.fleet.Report(name).Facts.Boot, "+") // the rest counts soft reboots
-				if boot == kernel || machineOf(h.Address) == machineOf(server.Address) {
+				if ms.fleet.SharesMachine(h, server) {
 					v.Hosts, v.Up = append(v.Hosts, name), v.Up && out[name] == ""
 				}
 			}
@@ -43,9 +34,4 @@ func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
 		q = append(q, v)
 	}
 	return q
-}
-
-func machineOf(address string) string {
-	machine, _, _ := net.SplitHostPort(address)
-	return machine
 }

@@ -182,5 +182,18 @@ func (mb *Members) AskPeer(ctx context.Context, p consensus.Peer) (st api.Cluste
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	err = rpc.Call(ctx, mb.node.Peer(p.Name, p.Address), "GET", SelfPath, nil, &st)
+	if err == nil && len(st.Coordinators) == 1 {
+		mb.boots.Store(p.Name, st.Coordinators[0].Boot)
+	}
 	return st, err
+}
+
+// BootOf returns the boot id that a coordinator had when it last answered AskPeer, or "".
+func (mb *Members) BootOf(coordinator string) string {
+	if coordinator == mb.node.Name {
+		return bootID()
+	}
+	stored, _ := mb.boots.Load(coordinator)
+	boot, _ := stored.(string)
+	return boot
 }

@@ -23,6 +23,7 @@ type Config struct {
 	Peers                    []string
 	Witness                  bool
 	Reads                    int
+	DataDir                  string
 	ReplacedFile             string // where it notes that a rebuild has replaced it
 	Identity                 *pki.Identity
 	SaveIdentity             func(*pki.Identity) error
@@ -43,6 +44,7 @@ type Members struct {
 	reported atomic.Pointer[reportedLeader]
 	// replaced receives a value when a rebuild has replaced this coordinator.
 	replaced chan struct{}
+	boots    sync.Map // see BootOf
 	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a
 	// vote.
 	membership sync.Mutex

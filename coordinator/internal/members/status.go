@@ -16,15 +16,16 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/linux/diskspace"
 	"drover/internal/model/reason"
 	"drover/internal/rpc"
 )
 
 // bootID returns the kernel's boot id, "" if it does not tell.
-func bootID() string {
+var bootID = sync.OnceValue(func() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))
-}
+})
 
 // Status returns this coordinator's view of the coordinators. Only the leader has facts; others pass nil.
 func (mb *Members) Status(ctx context.Context, facts Facts) api.ClusterStatus {
@@ -71,10 +72,14 @@ func (mb *Members) states(ctx context.Context) []api.CoordinatorState {
 // Self returns this coordinator's state.
 func (mb *Members) Self() api.CoordinatorState {
 	id, end := mb.Certs.Identity(), mb.node.LogEnd()
-	return api.CoordinatorState{
+	st := api.CoordinatorState{
 		Name: mb.node.Name, Healthy: true, CertificateUntil: id.Expires(), Trusts: id.Trust.Fingerprints(), Holds: mb.keys.fingerprints(), SignedBy: ssh.FingerprintSHA256(id.UserCert.SignatureKey),
 		Reads: mb.cfg.Reads, Boot: bootID(), Witness: mb.cfg.Witness, Address: mb.cfg.Advertise, LogTerm: end.Term, LogIndex: end.Index,
 	}
+	if diskspace.Full(mb.cfg.DataDir) {
+		st.FullDisk = mb.cfg.DataDir
+	}
+	return st
 }
 
 // underWay returns the unfinished migrations in the local record.
@@ -160,7 +165,13 @@ func CertificateReasons(role, name string, end, now time.Time) []reason.Reason {
 // coordinatorReasons says what is wrong with one coordinator.
 func coordinatorReasons(c api.CoordinatorState) []reason.Reason {
 	if c.Healthy {
-		return CertificateReasons("coordinator", c.Name, c.CertificateUntil, time.Now())
+		all := CertificateReasons("coordinator", c.Name, c.CertificateUntil, time.Now())
+		if c.FullDisk != "" {
+			why := diskspace.Problem(c.FullDisk, "it cannot record decisions")
+			why.Text = "coordinator " + c.Name + ": " + why.Text
+			all = append(all, why)
+		}
+		return all
 	}
 	return []reason.Reason{reason.New(reason.CoordinatorSilent, "coordinator %s does not answer", c.Name).
 		WithCommand("see that it runs: systemctl status drover-coordinator")}

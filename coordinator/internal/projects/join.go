@@ -33,7 +33,7 @@ func (p *Projects) Protect(ctx context.Context, name string, asked api.Protectio
 		}
 		return err
 	})
-	return p.Protection.Protect(ctx, name, asked)
+	return p.Protection.ProtectOrUndo(ctx, name, asked)
 }
 
 // catchUp makes every running container of a project a living member.

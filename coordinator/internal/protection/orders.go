@@ -142,6 +142,7 @@ func (p *protections) again(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.failed, name)
+	delete(p.short, name)
 	maps.DeleteFunc(p.opinions, func(of candidate, _ opinion) bool { return of.workload == name })
 	maps.DeleteFunc(p.troubles, func(of candidate, _ trouble) bool { return of.workload == name })
 	maps.DeleteFunc(p.pauses, func(call protect.Call, _ time.Time) bool {
@@ -271,6 +272,7 @@ func (pr *Protector) View(now time.Time) protect.View {
 	if ca, err := pr.members.Authority(); err == nil {
 		v.Signer = ca.Fingerprint()
 	}
+	coordinators := pr.node.Servers()
 	pr.node.Read(func(s *record.State) {
 		names := slices.AppendSeq(slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected()), s.Stored())
 		v.Discards, v.Unrecorded, v.Retired = s.Discards, !s.KnowsPoints(), s.Retired
@@ -283,6 +285,7 @@ func (pr *Protector) View(now time.Time) protect.View {
 				Silent: pr.fleet.SilentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
 				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
 				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3, CRIU: said.Facts.Engine.Version,
+				NeededForMajority: pr.fleet.NeededForMajority(h, coordinators),
 			}
 			for _, kept := range said.Facts.Points { // those of a workload that the view lacks count as unexplained
 				names = append(names, kept.Workload)

@@ -92,7 +92,9 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		return api.Workload{}, errs.New(errs.Unavailable,
 			"host %s runs an older release, which takes no restore points", w.Owner).WithNext("upgrade it")
 	}
+	was := w
 	w.Protection = &p
+	pr.members.Status(ctx, nil) // the coordinators say on which machines they run
 	if err := pr.mayLease(w); err != nil {
 		return api.Workload{}, err
 	}
@@ -109,6 +111,9 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 				return api.Workload{}, unknown
 			}
 		}
+		return api.Workload{}, err
+	}
+	if err := pr.survivesOneMachine(was, append([]record.Workload{w}, others...)); err != nil {
 		return api.Workload{}, err
 	}
 	if err := pr.mayCopyOffsite(ctx, w); err != nil {

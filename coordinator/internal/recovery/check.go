@@ -6,10 +6,8 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/coordinator/placement"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/model/workload"
 )
 
 // CheckRecover runs Recover's checks for each workload, and checks that the hosts have enough memory for all of them
@@ -31,7 +29,7 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 		workloads = append(workloads, w)
 	}
 	out := []api.RecoverForecast{}
-	taken := map[string]int64{}  // by host: memory
+	taken := rc.room.trial()
 	hosts := map[string]string{} // by set: where its first member would go
 	for _, w := range workloads {
 		o := api.RecoverOptions{Point: req.Point, To: req.To}
@@ -56,10 +54,10 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 	return out, ctx.Err()
 }
 
-// forecast fills in from where and to where a workload would be recovered, and returns why that would fail. taken is
-// the memory that earlier workloads use on each host.
+// forecast fills in from where and to where a workload would be recovered, and returns why that would fail. taken has
+// the memory that earlier workloads use.
 func (rc *Recovery) forecast(
-	ctx context.Context, w record.Workload, o api.RecoverOptions, taken map[string]int64, f *api.RecoverForecast,
+	ctx context.Context, w record.Workload, o api.RecoverOptions, taken *room, f *api.RecoverForecast,
 ) error {
 	point, _, err := rc.mayRecover(ctx, w, o)
 	f.To, f.Point, f.Earlier = cmp.Or(o.To, point.Host), point.Time, point.Earlier
@@ -71,26 +69,10 @@ func (rc *Recovery) forecast(
 		return err
 	}
 	free()
-	host, err := rc.status.Host(f.To)
-	if err != nil {
-		return err
-	}
-	need := rc.PointNeed(w, point)
-	asked := placement.Question{Workload: w.Name, Memory: need + taken[host.Name]}
-	if not, ok := placement.Fit(host, asked); !ok {
-		return errs.New(errs.Refused, "there is no room for it on %s", not).
-			WithNext("free some memory there, or choose another host that keeps its points: drover list points %s", w.Name)
-	}
-	taken[host.Name] += need
-	return nil
-}
-
-// PointNeed returns the bytes of memory needed to restore a workload from a point.
-func (rc *Recovery) PointNeed(w record.Workload, p api.Point) int64 {
-	st, _ := rc.fleet.Status(w.Owner, w.Name)
-	memory := st.Memory()
-	if memory == (workload.Memory{}) {
-		memory.Distinct = p.Bytes
-	}
-	return workload.TreeNeed(memory)
+	point, _, err = rc.place(ctx, taken, arrival{
+		all: []record.Workload{w}, point: point, to: o.To,
+		rank: func(host string) int64 { return rc.preference(taken, w, host) },
+	})
+	f.To = cmp.Or(o.To, point.Host, f.To)
+	return err
 }

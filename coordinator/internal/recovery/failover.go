@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -195,7 +196,14 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 		a.renumbered++
 	}
 	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
-	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
+	pause := a.backOff
+	if promised, ok := errors.AsType[promisedError](err); ok {
+		pause = promised.left
+	}
+	if full, ok := errors.AsType[noRoomError](err); ok && full.busy {
+		pause = firstRetry
+	}
+	a.delay(time.Now(), pause, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
 		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover list points "+w.Name)))
 }
 
@@ -230,6 +238,11 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	if err != nil {
 		return err
 	}
+	point, leave, err := rc.placeCasualties(ctx, []casualty{w}, point, "")
+	if err != nil {
+		return err
+	}
+	defer leave()
 	free, err := rc.lifecycle.ClaimAddress(w.Spec)
 	if err != nil {
 		return err
@@ -264,8 +277,31 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	return adviseFilesOnly(err, w.Name, api.RecoverOptions{})
 }
 
+// failoverRank is preference for a failover. The host on which the last recovery failed comes last.
+func (rc *Recovery) failoverRank(w casualty, host string) int64 {
+	if r := w.Recovery; r != nil && r.Failed && r.To == host {
+		return -1
+	}
+	return rc.preference(rc.room, w.Workload, host)
+}
+
+// placeCasualties is place for a failover. point is that of the first.
+func (rc *Recovery) placeCasualties(ctx context.Context, group []casualty, point api.Point, to string) (api.Point, func(), error) {
+	first := group[0]
+	a := arrival{point: point, to: to, rank: func(host string) int64 { return rc.failoverRank(first, host) }}
+	for _, w := range group {
+		a.all = append(a.all, w.Workload)
+	}
+	point, release, err := rc.place(ctx, rc.room, a)
+	if err != nil && first.expiry != nil {
+		err = errs.New(errs.KindOf(err), "%w", err).WithNext("free some memory there; or switch %s off, and name a host that has room: "+
+			"drover recover %s --to HOST --off %[1]s --reason TEXT", first.Owner, first.Name)
+	}
+	return point, release, err
+}
+
 // failoverPoint returns the newest restore point on a host that can take the workload over. Among hosts with the same
-// point, preferred is chosen first, and the one on which the last recovery failed last.
+// point, preferred is chosen first.
 func (rc *Recovery) failoverPoint(ctx context.Context, w casualty, preferred string) (api.Point, error) {
 	if time.Since(rc.fleet.Since) < heardWithin && rc.protection.View(time.Now()).Early() {
 		return api.Point{}, errs.New(errs.Unavailable, "not all hosts have told the new leader which points they keep")
@@ -291,10 +327,7 @@ func (rc *Recovery) failoverPoint(ctx context.Context, w casualty, preferred str
 		if host == preferred {
 			return math.MaxInt64
 		}
-		if r := w.Recovery; r != nil && r.Failed && r.To == host {
-			return -1
-		}
-		return rc.preference(w.Workload, host)
+		return rc.failoverRank(w, host)
 	})
 	if err != nil {
 		return best, err

@@ -55,6 +55,15 @@ func (rc *Recovery) attemptFailovers(ctx context.Context, group []casualty) {
 	var rest []casualty
 	var err error
 	for _, w := range group {
+		err = cmp.Or(err, rc.guarantors.expire(ctx, w))
+	}
+	if err != nil {
+		for _, w := range group {
+			rc.noteAttempt(ctx, w, err)
+		}
+		return
+	}
+	for _, w := range group {
 		if handled, failed := rc.withoutPoint(ctx, w); handled {
 			rc.noteAttempt(ctx, w, failed)
 			err = cmp.Or(err, errs.Wrap(failed, "%s of its set", w.Name))
@@ -94,6 +103,16 @@ func (rc *Recovery) failOverSet(ctx context.Context, group []casualty) error {
 		off = first.Owner
 	}
 	o := api.RecoverOptions{To: rc.hostOfSet(first.Workload, off), FilesOnly: true}
+	point, err := rc.failoverPoint(ctx, first, o.To)
+	if err != nil {
+		return err
+	}
+	point, leave, err := rc.placeCasualties(ctx, group, point, o.To)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	o.To = cmp.Or(o.To, point.Host)
 	var all []member
 	for _, w := range group {
 		release, err := rc.lifecycle.Starting(w.Name)
@@ -102,7 +121,8 @@ func (rc *Recovery) failOverSet(ctx context.Context, group []casualty) error {
 		}
 		defer release()
 		point, err := rc.failoverPoint(ctx, w, o.To)
-		if o.To, o.FilesOnly = cmp.Or(o.To, point.Host), o.FilesOnly && w.filesOnly; err == nil && w.expiry != nil {
+		o.FilesOnly = o.FilesOnly && w.filesOnly
+		if err == nil && w.expiry != nil {
 			err = rc.addressSilent(ctx, w.Workload, o.To)
 		}
 		if err != nil {

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -56,6 +57,7 @@ func (rc *Recovery) Leases(ctx context.Context, req lease.Request) (lease.Reply,
 // answerClaims returns the reply to a host's request, and what the record should learn from it.
 func (rc *Recovery) answerClaims(host string, req lease.Request) (reply lease.Reply, news []record.Change) {
 	reply = lease.Reply{}
+	coordinators := rc.node.Servers()
 	rc.node.Read(func(s *record.State) {
 		rc.leases.mu.Lock()
 		defer rc.leases.mu.Unlock()
@@ -69,9 +71,16 @@ func (rc *Recovery) answerClaims(host string, req lease.Request) (reply lease.Re
 				continue
 			}
 			rc.leases.troubles[w.Name] = base.Short(claim.Trouble)
-			if change := failover.Confirmation(w, claim, req.Watchdog); change != nil {
+			appointment := failover.Appointment(w, claim, rc.guarantors.choose(s, w, coordinators))
+			if change := cmp.Or(appointment, failover.Confirmation(w, claim, req.Watchdog)); change != nil {
 				news = append(news, change)
 			}
+			answer := reply[w.Name]
+			answer.Fallback = rc.leases.table.Fallback(*w.Lease, s.Hosts)
+			if claim.Holds == 0 && !w.Lease.Confirmed && (appointment != nil || !rc.fleet.CanFailOver(w, now)) {
+				answer = lease.Answer{} // a lease begins once a failover has a point, and with its guarantors
+			}
+			reply[w.Name] = answer
 		}
 	})
 	return reply, news
@@ -147,6 +156,15 @@ func (rc *Recovery) LeaseReasons(w record.Workload, now time.Time) []reason.Reas
 	if !w.Auto() {
 		return nil
 	}
+	all := rc.leaseTroubles(w, now)
+	if len(all) == 0 && w.Lease != nil && w.Lease.Confirmed {
+		return rc.guarantors.risks(w)
+	}
+	return all
+}
+
+// leaseTroubles says what is wrong with a workload's lease now.
+func (rc *Recovery) leaseTroubles(w record.Workload, now time.Time) []reason.Reason {
 	rc.leases.mu.Lock()
 	defer rc.leases.mu.Unlock()
 	due, counts := rc.leases.table.Due(w)
@@ -164,6 +182,8 @@ func (rc *Recovery) LeaseReasons(w record.Workload, now time.Time) []reason.Reas
 	case trouble != "":
 		why = reason.New(reason.LeaseRefused, "host %s cannot enforce the lease of %s: %s", w.Owner, w.Name, trouble).
 			WithCommand("fix that, or do without: drover protect %s --auto=false", w.Name)
+	case !counts && !rc.fleet.CanFailOver(w, now): // its lease begins with the first point, and other reasons say why there is none
+		return nil
 	case !counts:
 		why = reason.New(reason.WaitsForLease, "%s is not recovered automatically until host %s has confirmed its lease",
 			w.Name, w.Owner).WithCommand("if that lasts, see that the worker of %s runs and is of this release", w.Owner)

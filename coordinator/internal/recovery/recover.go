@@ -20,7 +20,6 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
@@ -40,9 +39,11 @@ type Recovery struct {
 	lifecycle  *lifecycle.Lifecycle
 	protection *protection.Protector
 
-	leases   *leases
-	sets     base.Claims // of which a member is being recovered
-	learning base.Claims // hosts whose confirmations of leases are being recorded
+	leases     *leases
+	guarantors guarantors
+	room       *room
+	sets       base.Claims // of which a member is being recovered
+	learning   base.Claims // hosts whose confirmations of leases are being recorded
 }
 
 // New returns the Recovery for a new leadership term.
@@ -50,7 +51,10 @@ func New(
 	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle, pr *protection.Protector,
 	term uint64,
 ) *Recovery {
-	return &Recovery{node: n, members: mb, fleet: f, status: v, lifecycle: l, protection: pr, leases: newLeases(term)}
+	return &Recovery{
+		node: n, members: mb, fleet: f, status: v, lifecycle: l, protection: pr,
+		leases: newLeases(term), guarantors: guarantors{node: n, fleet: f, term: term}, room: newRoom(f),
+	}
 }
 
 // Run renews leases and recovers workloads automatically, until ctx is done.
@@ -88,7 +92,24 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if err != nil {
 		return out, err
 	}
-	if others := rc.downWith(w, point, o); len(others) > 0 {
+	others := rc.downWith(w, point, o)
+	placed, leave, err := rc.placeSoon(ctx, arrival{
+		all: append([]record.Workload{w}, others...), point: point, to: o.To, filesOnly: o.FilesOnly,
+		rank: func(host string) int64 { return rc.preference(rc.room, w, host) },
+	})
+	if err != nil {
+		return out, err
+	}
+	defer leave()
+	if placed.Host != point.Host {
+		there := o
+		there.To = placed.Host
+		if _, vouched, err = rc.mayRecoverSoon(ctx, &w, there); err != nil {
+			return out, err
+		}
+		point = placed
+	}
+	if len(others) > 0 {
 		return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
 	}
 	earlier := point.Earlier
@@ -306,12 +327,8 @@ func (rc *Recovery) chooseAmong(ctx context.Context, w record.Workload, o api.Re
 	if len(all.Points) == 0 {
 		return api.Point{}, noPoints(w, all.Unheard)
 	}
-	owners := rc.fleet.Report(w.Owner).Facts.Engine.Version
 	best, err := protect.ChoosePoint(w, rc.ofOneInstant(ctx, all.Points), o, func(host string) int64 {
-		if engine.Older(rc.fleet.Report(host).Facts.Engine.Version, owners) {
-			return -1 // the last choice: it restores only points from before the owner's upgrade
-		}
-		return rc.preference(w, host)
+		return rc.preference(rc.room, w, host)
 	})
 	if err != nil {
 		return best, err

@@ -1,39 +1,113 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/engine"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
 )
 
-// crowded is a divisor: a set prefers a host only if at least 1/crowded of the host's memory is free.
-const crowded = 10
-
 // preference ranks a host among those that have the same restore point of a workload; higher is better. The rank is
-// normally the free memory. The members of a set may be recovered one by one, and must end up on the same host. They
-// therefore follow a member that is already alive, and otherwise rank hosts by total memory, which their own recoveries
-// do not change.
-func (rc *Recovery) preference(w record.Workload, host string) int64 {
+// normally the memory that is left in r. The members of a set may be recovered one by one, and must end up on the same
+// host, so they follow a member that is alive or being recovered.
+func (rc *Recovery) preference(r *room, w record.Workload, host string) int64 {
+	if engine.Older(rc.fleet.Report(host).Facts.Engine.Version, rc.fleet.Report(w.Owner).Facts.Engine.Version) {
+		return -1 // the last choice: it restores only points from before the owner's upgrade
+	}
 	if h, err := rc.node.Host(host); err != nil || h.Cordoned {
 		return 0
 	}
-	facts := rc.fleet.Report(host).Facts
-	otherMembers := rc.otherMembers(w)
-	if len(otherMembers) == 0 {
-		return facts.MemoryFree
-	}
-	if slices.ContainsFunc(otherMembers, func(other record.Workload) bool { return other.Owner == host && !other.Ended() }) {
+	if slices.ContainsFunc(rc.otherMembers(w), func(other record.Workload) bool {
+		return other.Owner == host && !other.Ended() || r.hostOf(other.Name) == host
+	}) {
 		return math.MaxInt64
 	}
-	if facts.MemoryFree < facts.MemoryTotal/crowded {
-		return 1
+	return max(1, r.free(host))
+}
+
+// arrival is a recovery that needs a host.
+type arrival struct {
+	all   []record.Workload // that are recovered together
+	point api.Point         // of the first
+	to    string            // the only host that may take them; "" for any that has a copy of the point
+	// filesOnly says that they start afresh, so the point does not tell what they will need.
+	filesOnly bool
+	rank      func(host string) int64
+}
+
+// place chooses the host of a recovery, and reserves its memory in r until release is called. It returns a.point if a.to
+// is set, and otherwise the chosen host's copy of it.
+func (rc *Recovery) place(ctx context.Context, r *room, a arrival) (point api.Point, release func(), err error) {
+	first := a.all[0]
+	mayChoose := a.to == "" && a.point.Offsite == "" && len(rc.protection.Hosts(first)) > 1
+	var stored []api.Point
+	if mayChoose || len(a.all) > 1 {
+		stored = rc.protection.PointsOf(ctx, a.all).Points
 	}
-	return facts.MemoryTotal
+	copies := map[string]api.Point{cmp.Or(a.to, a.point.Host): a.point}
+	for _, p := range stored {
+		same := p.Workload == first.Name && p.Compare(a.point.Point) == 0 && first.Output.Covers(p) == first.Output.Covers(a.point)
+		if mayChoose && same && p.Damage == "" && p.Host != first.Owner && p.Host != a.point.Host {
+			p.Earlier = a.point.Earlier
+			copies[p.Host] = p
+		}
+	}
+	needs := map[string]int64{first.Name: rc.PointNeed(first, a.point)}
+	for _, w := range a.all[1:] {
+		needs[w.Name] = rc.memberNeed(w, stored, a.point.Time)
+	}
+	if a.filesOnly {
+		for name := range needs {
+			needs[name] = workload.TreeNeed(workload.Memory{})
+		}
+	}
+	host, release, err := r.reserve(needs, slices.Sorted(maps.Keys(copies)), a.rank)
+	return copies[host], release, err
+}
+
+// memberNeed is PointNeed for a further member of a set whose first is recovered from a point of the given time. It gets
+// its own point of that time, or its newest, so the larger counts. stored has the newest first.
+func (rc *Recovery) memberNeed(w record.Workload, stored []api.Point, at time.Time) int64 {
+	own := slices.DeleteFunc(slices.Clone(stored), func(p api.Point) bool { return p.Workload != w.Name })
+	if len(own) == 0 {
+		return rc.PointNeed(w, api.Point{})
+	}
+	need := rc.PointNeed(w, own[0])
+	if i := slices.IndexFunc(own, func(p api.Point) bool { return !p.Time.After(at) }); i > 0 {
+		need = max(need, rc.PointNeed(w, own[i]))
+	}
+	return need
+}
+
+// placeSoon is place for a person's recovery. It waits for the hosts' next reports, and while other recoveries hold the
+// memory.
+func (rc *Recovery) placeSoon(ctx context.Context, a arrival) (api.Point, func(), error) {
+	for began := time.Now(); ; {
+		point, release, err := rc.place(ctx, rc.room, a)
+		full, isFull := errors.AsType[noRoomError](err)
+		if !isFull || !full.busy && time.Since(began) > 2*reportLag || !wait.Sleep(ctx, failoverTick) {
+			return point, release, err
+		}
+	}
+}
+
+// PointNeed returns the bytes of memory needed to restore a workload from a point. A point of release 0.4.0 does not say
+// that, and its size is mostly that of its files, so the owner's last report counts then.
+func (rc *Recovery) PointNeed(w record.Workload, p api.Point) int64 {
+	if p.Contents.Memory > 0 {
+		return workload.TreeNeed(workload.Memory{Distinct: p.Contents.Memory})
+	}
+	st, _ := rc.fleet.Status(w.Owner, w.Name)
+	return workload.TreeNeed(st.Memory())
 }
 
 // otherMembers returns the other members of w's set, and the workloads whose points are taken together with w's.

@@ -3,9 +3,12 @@
 //
 // A host counts a lease from before it sent the request, and the leader from after it received it. So the lease ends on
 // the host first, however long a message takes. coordinator/failover is the leader's side, worker/internal/leases the host's.
+// promise.go has the renewals by other hosts, for when no leader answers.
 package lease
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
@@ -43,6 +46,8 @@ type Lease struct {
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Watchdog is the timeout of the host's watchdog, 0 if it uses none.
 	Watchdog time.Duration `json:"watchdog_ns,omitempty"`
+	// Guarantors is nil if only a leader renews the lease. The lease gets a new ID whenever its hosts change.
+	Guarantors *Guarantors `json:"guarantors,omitempty" since:"10"`
 }
 
 // Wait returns how long after the last grant the tree has surely stopped. It allows for two clocks whose rates differ
@@ -50,6 +55,18 @@ type Lease struct {
 func (l Lease) Wait() time.Duration {
 	stopped := l.For + FreezeWithin + 2*l.Watchdog
 	return stopped + stopped/50
+}
+
+// Outwaited returns the guarantors whose last promise has surely ended, and how long it takes until all have. idle has the
+// result of Ledger.Revoke for each host that has revoked the lease.
+func (l Lease) Outwaited(idle map[string]time.Duration) (hosts []string, left time.Duration) {
+	for _, host := range slices.Sorted(maps.Keys(idle)) {
+		if idle[host] >= l.Wait() {
+			hosts = append(hosts, host)
+		}
+		left = max(left, l.Wait()-idle[host])
+	}
+	return hosts, left
 }
 
 // Request asks for the leases of a host's trees.
@@ -73,7 +90,8 @@ type Reply map[string]Answer
 type Answer struct {
 	ID       uint64        `json:"id,omitempty"`
 	For      time.Duration `json:"for_ns,omitempty"`
-	Released bool          `json:"released,omitempty"` // the record has no lease any more, and the tree is this host's
+	Released bool          `json:"released,omitempty"`            // the record has no lease any more, and the tree is this host's
+	Fallback *Fallback     `json:"fallback,omitempty" since:"10"` // nil if the lease has no guarantors
 }
 
 // Held is a host's view of a lease. The zero Held means no lease.
@@ -82,6 +100,8 @@ type Held struct {
 	Epoch migration.Epoch `json:"epoch"`
 	For   time.Duration   `json:"for_ns"`
 	Until time.Duration   `json:"until_ns"` // by CLOCK_BOOTTIME, which goes on while the machine is suspended
+	// Fallback is that of the last answer. A denial has none, so the lease then runs out.
+	Fallback *Fallback `json:"fallback,omitempty"`
 }
 
 // After returns the host's lease after the answer to a claim. sent is the host's clock before it sent the claim.
@@ -90,9 +110,10 @@ func (h Held) After(c Claim, a Answer, sent time.Duration) Held {
 	case a.Released:
 		return Held{}
 	case a.ID == 0:
+		h.Fallback = nil
 		return h
 	}
-	return Held{ID: a.ID, Epoch: c.Epoch, For: a.For, Until: sent + a.For}
+	return Held{ID: a.ID, Epoch: c.Epoch, For: a.For, Until: sent + a.For, Fallback: a.Fallback}
 }
 
 // Obsolete says whether a host may drop a lease without asking. st is its status of the workload, zero if it has none.

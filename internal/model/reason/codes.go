@@ -58,6 +58,8 @@ const (
 	CopyLeft           = "copy-left"
 	DrillFailed        = "drill-failed"
 	PointKeyMissing    = "point-key-missing"
+	PointKeysAtRisk    = "point-keys-at-risk"
+	DiskFull           = "disk-full"
 	UpdateUnfinished   = "update-unfinished"
 	MoveRefused        = "move-refused"
 	BandwidthLimited   = "bandwidth-limited"
@@ -76,6 +78,7 @@ const (
 
 	// Leases and automatic recovery.
 	LeaseRefused    = "lease-refused"
+	LeaseAtRisk     = "lease-at-risk"
 	FailoverBlocked = "failover-blocked"
 	WaitsForLease   = "waits-for-lease"
 	WaitsForExpiry  = "waits-for-expiry"
@@ -190,12 +193,15 @@ var Codes = []struct{ Code, Meaning string }{
 	{CopyLeft, "A host that does not own the service still has a stopped, fenced copy of it."},
 	{DrillFailed, "The last drill of a protected service has failed, so a recovery may fail too."},
 	{PointKeyMissing, "The record lacks the key of a service's newest restore point, as after a rebuild without the recovery key."},
+	{PointKeysAtRisk, "There is only one coordinator, and the recovery key is not known to be elsewhere, so the loss of its machine would make the restore points useless."},
+	{DiskFull, "The disk of a worker's or a coordinator's state directory is full, or nearly so."},
 	{UpdateUnfinished, "The service cannot move, because its host has taken an update that the leader cannot record."},
 	{MoveRefused, "Somebody asked to move the service within the last hour, and that was refused."},
 	{BandwidthLimited, "The migration, or its source host, has a bandwidth limit."},
 	{WorkloadThrottled, "The migration slows the service down so that copying catches up."},
 	{BlackoutTooLong, "The service has moved, and was paused for longer than its budget."},
 	{LeaseRefused, "The service's host cannot enforce its lease."},
+	{LeaseAtRisk, "The loss of one machine would freeze a service with automatic failover, or keep it from failing over."},
 	{FailoverBlocked, "The service is frozen or lost, or about to be, and cannot be recovered automatically yet."},
 	{CoordinatorSilent, "A coordinator does not answer."},
 	{NoMajority, "Fewer than half of the coordinators answer, or just half, so nothing is decided."},

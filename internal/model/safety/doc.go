@@ -14,6 +14,7 @@
 // # Recovery
 //
 //   - A workload is taken only from a host where it does not run, or that was declared off.
+//   - A lease counts as expired only when it has ended on its host, whoever has renewed it.
 //   - A host that was wrongly declared off stops its copy when it reconnects.
 //   - Recovery uses no older point than the newest complete one on a reachable host.
 //   - It passes over no newer point on a silent host, unless a person names the older one.

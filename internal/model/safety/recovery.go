@@ -88,3 +88,12 @@ func but(copies []Copy, hosts []string) []Copy {
 	}
 	return slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return slices.Contains(hosts, c.Host) })
 }
+
+// LeaseEnded checks that a workload is taken from a host on the strength of an expired lease only if the lease has ended
+// there. left is how long the host would still let the tree run, by a leader's grant or by other hosts' promises.
+func LeaseEnded(host string, left time.Duration) error {
+	if left > 0 {
+		return fmt.Errorf("its lease counts as expired, and %s holds it for another %s", host, left)
+	}
+	return nil
+}

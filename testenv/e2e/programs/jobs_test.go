@@ -192,11 +192,14 @@ func TestNoPointHasAJobThatItsHostsBootWouldStart(t *testing.T) {
 	t.Log("no move and no protection begins while a gate cannot be written")
 	on(t, s.Alpha, readOnly)
 	s.Refuses(t, errs.Refused, []string{"/etc/cron.d/till", "read-only"}, "migrate", "till", "--to", "beta")
-	refusal := s.Refuses(t, errs.Failed, []string{"next boot", "/etc/cron.d/till", "read-only"}, "protect", "till", "--every", "1s")
-	on(t, s.Alpha, "ls /etc/systemd/system/till.service.d/zz-drover-protected.conf") // earlier trees may have points
+	const pin = "/etc/systemd/system/till.service.d/zz-drover-protected.conf"
+	refusal := s.Refuses(t, errs.Failed, []string{"next boot", "/etc/cron.d/till", "read-only", "left unprotected"}, "protect", "till", "--auto", "--detach")
+	soon(t, s.Alpha, "test ! -e "+pin)
+	s.AwaitWorkload(t, "till", "nothing is left of it", func(w api.Workload) bool { return w.Protection == nil && w.Lease == nil })
 	_, advice, _ := strings.Cut(refusal.Complaint, "`")
 	on(t, s.Coordinators[0], strings.TrimRight(advice, "`\n"))
-	newestPoint(t, s, "till")
+	s.Do(t, "protect", "till", "--every", "1s")
+	on(t, s.Alpha, "ls "+pin)
 	on(t, s.Alpha, "umount /etc/cron.d")
 	s.Do(t, "update", "till", "--job", "/etc/cron.d/till#true")
 	soon(t, s.Alpha, "grep this-boot /etc/cron.d/till")

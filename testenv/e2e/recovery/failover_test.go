@@ -90,6 +90,36 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 	fixture.Await(t, f.Cluster, "health no longer does", (*client.Client).Health, func(h api.Health) bool { return !copyLeft(h) })
 }
 
+// TestPointHostsRenewALeaseWithoutTheCoordinator has the README's cluster: one coordinator, on a machine of its own.
+func TestPointHostsRenewALeaseWithoutTheCoordinator(t *testing.T) {
+	const length = 4 * time.Second
+	f := newField(t)
+	alpha, beta, coordinator := f.Alpha, f.Beta, f.Coordinators[0]
+	f.runLeased(t, length.String(), "--every", "1h", "--to", "beta")
+	f.leased(t)
+	drill := fixture.Decode[api.Drill](t, f.Cluster, "drill", name)
+	if probes := drill.Results[0].Probes; len(probes) != 1 || !probes[0].Passed {
+		t.Errorf("a drill without probes has not tried its port: %+v", drill)
+	}
+
+	resumeCoordinator := stop(t, coordinator, "drover coordinator")
+	unrenewed := time.Now().Add(2 * length)
+	hosttest.Eventually(t, "it is heard two leases later", func() bool { return f.heard.last("alpha", time.Now()).Seen.After(unrenewed) })
+
+	resumeBeta := stop(t, beta, workerProcess)
+	hosttest.Eventually(t, "it is frozen without its point host too", func() bool { return frozen(alpha) })
+	resumeBeta()
+	f.speaks(t, alpha)
+
+	// The coordinator returns, and only alpha cannot reach it.
+	fixture.Sh(t, alpha.Host, "ip route add blackhole "+strings.Split(coordinator.Options.Address, "/")[0])
+	resumeCoordinator()
+	hosttest.Eventually(t, "it is recovered on beta", func() bool { return f.heard.first("beta").Count > 0 })
+	if err := f.heard.oneAnswers("alpha", "beta", f.heard.first("beta").Seen); err != nil || !frozen(alpha) {
+		t.Errorf("the old tree is frozen: %t; %v", frozen(alpha), err)
+	}
+}
+
 func (f *field) runLeased(t testing.TB, length string, protection ...string) {
 	t.Helper()
 	f.Do(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--volume", volume+":/data", "--",
@@ -107,6 +137,7 @@ func (f *field) leased(t testing.TB) api.Workload {
 			return r.Code == reason.CopyLeft || r.Code == reason.MoveRefused || r.Code == reason.BlackoutTooLong
 		})
 		return w.Lease != nil && w.Lease.Confirmed && isProtected(w) && w.Migration == "" &&
+			len(w.Lease.Guarantors.Current()) == w.Protection.Copies && !w.Lease.Guarantors.Changing() &&
 			w.Status.State == workload.Running && len(troubles) == 0 && f.heard.last(w.Owner, time.Now()).Seen.After(since)
 	})
 }

@@ -107,6 +107,7 @@ func (s *site) finishUpgrade(t *testing.T) {
 		return c.Format == compat.Format
 	})
 	if !t.Failed() {
+		s.VouchForRecoveryKey(t)
 		fixture.Await(t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { return len(h.Checks) == 0 })
 	}
 	if s.old > v010 {

@@ -19,6 +19,7 @@ type host struct {
 
 	// Until when it is off, suspended or cut off, and each of its processes hangs.
 	off, asleep, cut, worker, keeper, guard time.Duration
+	noCoordinators                          time.Duration // until then it reaches only the other hosts
 	// stale is the only coordinator that it reaches until staleUntil.
 	stale      *leader
 	staleUntil time.Duration
@@ -31,14 +32,16 @@ type host struct {
 	request int           // the one whose reply it waits for
 	askAt   time.Duration
 	service
+	guarantor
 }
 
 // clock returns its CLOCK_BOOTTIME.
 func (h *host) clock() time.Duration { return time.Hour + h.w.now*time.Duration(h.rate)/1000 }
 
-func (h *host) up() bool     { return h.w.now >= max(h.off, h.asleep) }
-func (h *host) talks() bool  { return h.up() && h.w.now >= max(h.cut, h.worker) }
-func (h *host) lapsed() bool { return h.held.ID != 0 && h.clock() >= h.held.Until }
+func (h *host) up() bool        { return h.w.now >= max(h.off, h.asleep) }
+func (h *host) connected() bool { return h.up() && h.w.now >= max(h.cut, h.worker) }
+func (h *host) talks() bool     { return h.connected() && h.w.now >= max(h.noCoordinators, h.w.outage) }
+func (h *host) lapsed() bool    { return h.held.ID != 0 && h.clock() >= h.held.Until }
 func (h *host) runs() bool {
 	return h.up() && (h.tree.State == workload.Running && !h.dead || h.next) && !h.frozen
 }
@@ -51,7 +54,7 @@ func (h *host) start(epoch migration.Epoch) {
 func (h *host) reset(until time.Duration) {
 	h.off, h.held, h.frozen, h.unfed, h.tree.State = until, lease.Held{}, false, 0, workload.Lost
 	h.rebooted()
-	h.request++
+	h.restartWorker()
 }
 
 func (h *host) tick() {
@@ -62,7 +65,9 @@ func (h *host) tick() {
 	if h.w.isService() {
 		h.supervise()
 	}
-	if h.enforce(); !h.talks() || h.w.now < h.askAt {
+	h.enforce()
+	h.seekPromises()
+	if !h.talks() || h.w.now < h.askAt {
 		return
 	}
 	if h.held.ID != 0 && h.held.Obsolete(h.tree) {

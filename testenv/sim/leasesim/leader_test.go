@@ -1,6 +1,7 @@
 package leasesim
 
 import (
+	"cmp"
 	"time"
 
 	"drover/coordinator/failover"
@@ -44,7 +45,9 @@ func (l *leader) hear(h *host, c lease.Claim, reply func(lease.Answer)) {
 		}
 		a := l.table.Answer(l.sees, h.name, c, l.clock)
 		if a.ID != 0 {
-			if change := failover.Confirmation(l.sees, c, h.watchdog); change != nil {
+			a.Fallback = l.table.Fallback(*l.sees.Lease, w.record.Hosts)
+			appointment := failover.Appointment(l.sees, c, w.pointHostsBut(h.name))
+			if change := cmp.Or(appointment, failover.Confirmation(l.sees, c, h.watchdog)); change != nil {
 				w.later(4, func() { _ = w.apply(change) })
 			}
 		}
@@ -54,7 +57,7 @@ func (l *leader) hear(h *host, c lease.Claim, reply func(lease.Answer)) {
 
 func (l *leader) tick() {
 	w := l.w
-	if w.now < l.asleep {
+	if w.now < max(l.asleep, w.outage) {
 		return
 	}
 	if l.clock = l.clock.Add(step * time.Duration(l.rate) / 1000); l.busy || !l.sees.Auto() {
@@ -69,10 +72,29 @@ func (l *leader) tick() {
 		return
 	}
 	l.busy = true
-	verdict := record.WorkloadRecover{Name: name, Epoch: l.sees.Epoch, To: to.name, Expiry: expiry}
+	if expiry == nil || l.sees.Lease.Guarantors == nil {
+		l.decide(l.sees, to, expiry)
+		return
+	}
+	sees := l.sees
+	l.revoke(sees, func(idle map[string]time.Duration) {
+		expiry.Revoked, _ = sees.Lease.Outwaited(idle)
+		if !sees.Lease.Guarantors.StoppedBy(expiry.Revoked) { // the record must refuse the verdict
+			w.note(sees.Owner, "still promised")
+			w.later(2, func() { _ = w.apply(record.LeaseReissue{Name: name, ID: expiry.ID}) })
+		}
+		l.decide(sees, to, expiry)
+	})
+}
+
+// decide proposes the recovery.
+func (l *leader) decide(sees record.Workload, to *host, expiry *record.Expiry) {
+	w := l.w
+	verdict := record.WorkloadRecover{Name: name, Epoch: sees.Epoch, To: to.name, Expiry: expiry}
 	w.later(2, func() {
 		if l.busy = l != w.leader(); w.apply(verdict) == nil {
 			w.note(to.name, "recovered")
+			w.taken(sees, expiry)
 		} else {
 			w.note(to.name, "verdict refused")
 		}

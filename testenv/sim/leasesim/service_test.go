@@ -1,7 +1,6 @@
 package leasesim
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,13 +26,18 @@ func TestAServiceUnderALeaseRunsOnOneHost(t *testing.T) {
 		"relinquished", "relinquishing refused", "armed and silent", "recovered by hand", "disarmed when it is back", "recovered", "frozen")
 }
 
-// In these schedules systemd restarts a crashed unit, and somebody stops it, all while the worker hangs.
+// systemd restarts a crashed unit, and somebody stops it, all while the worker hangs.
 func TestAServiceThatWasStoppedUnseenCanBeStarted(t *testing.T) {
-	for _, seed := range []uint64{1799158892387418, 1799158921952594} {
-		w := newWorld(t, seed, unit, slices.Concat(faults, serviceFaults, serviceFaults), map[string]int{})
-		if err := w.run(); err != nil || w.tried["restart given up"] == 0 {
-			t.Errorf("seed %d: %v\n%s", seed, err, strings.Join(w.trace, "\n"))
-		}
+	w := newWorld(t, 1, unit, []fault{{"nothing", func(*world, *host, time.Duration) {}}}, map[string]int{})
+	h, crash := w.owner(), 3*w.length
+	w.after(crash, func() {
+		h.ends(workload.Crashed)
+		h.restartAt = crash + 4*step
+	})
+	w.after(crash+2*step, func() { h.worker = crash + 10*step })
+	w.after(crash+6*step, func() { h.ends(workload.StoppedBy) })
+	if err := w.run(); err != nil || w.tried["restart given up"] == 0 {
+		t.Errorf("%v\n%s", err, strings.Join(w.trace, "\n"))
 	}
 }
 

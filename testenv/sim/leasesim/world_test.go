@@ -1,6 +1,7 @@
 package leasesim
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/compat"
+	"drover/internal/model/lease"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 )
@@ -31,7 +33,8 @@ var lengths = []time.Duration{2 * time.Second, 4 * time.Second, 15 * time.Second
 
 func TestNeverTwoCopiesAndNoneLost(t *testing.T) {
 	runAll(t, *schedules, []workload.Spec{{Name: name}}, nil, "frozen", "thawed", "released", "recovered", "verdict refused",
-		"denied while revoked", "watchdog fires", "deposed leader is asked")
+		"denied while revoked", "watchdog fires", "deposed leader is asked", "renewed by promises", "promise refused", "still promised",
+		"recovered with the guarantors' word", "recovered while the guarantors change")
 }
 
 // runAll runs n schedules, with the specs in turn. more are faults beyond the usual ones. Each fault, and each situation
@@ -72,6 +75,10 @@ type world struct {
 	faults  []fault
 	spec    workload.Spec
 	ends    int64 // of trees so far
+
+	outage     time.Duration // until then no coordinator runs
+	pointHosts []string      // that the leader wants as guarantors, apart from the owner
+	broken     error         // a rule that an event has broken
 }
 
 func newWorld(t *testing.T, seed uint64, spec workload.Spec, faults []fault, tried map[string]int) *world {
@@ -79,12 +86,15 @@ func newWorld(t *testing.T, seed uint64, spec workload.Spec, faults []fault, tri
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 1)), due: map[time.Duration][]func(){}, record: record.New(), tried: tried}
 	w.spec, w.faults = spec, faults
 	w.record.Format, w.wall, w.length = 3, time.Unix(1e9, 0), lengths[w.IntN(len(lengths))]
-	if w.isService() {
+	if w.isService() || w.IntN(4) > 0 {
 		w.record.Format = compat.Format
+		w.drawPointHosts()
 	}
 	for _, called := range []string{"alpha", "beta", "gamma"} {
 		w.record.Hosts[called] = record.Host{Name: called}
-		w.hosts = append(w.hosts, &host{w: w, name: called, rate: w.rate(), watchdog: time.Duration(w.IntN(2)) * 3 * time.Second})
+		h := &host{w: w, name: called, rate: w.rate(), watchdog: time.Duration(w.IntN(2)) * 3 * time.Second}
+		h.restartWorker()
+		w.hosts = append(w.hosts, h)
 	}
 	w.elect()
 	w.hosts[0].start(1)
@@ -111,19 +121,7 @@ func (w *world) run() error {
 		case w.calm && w.now%time.Second == 0:
 			w.tend()
 		}
-		for _, h := range w.hosts {
-			h.tick()
-		}
-		for _, l := range w.leaders {
-			l.tick()
-		}
-		for len(w.due[w.now]) > 0 {
-			first := w.due[w.now][0]
-			w.due[w.now] = w.due[w.now][1:]
-			first()
-		}
-		delete(w.due, w.now)
-		if err := w.check(); err != nil {
+		if err := w.step(); err != nil {
 			return err
 		}
 	}
@@ -132,6 +130,23 @@ func (w *world) run() error {
 			w.workload().Life, w.workload().Epoch, w.owner().tree.State, w.owner().tree.Epoch)
 	}
 	return nil
+}
+
+// step lets everybody act at the present time, and checks the rules.
+func (w *world) step() error {
+	for _, h := range w.hosts {
+		h.tick()
+	}
+	for _, l := range w.leaders {
+		l.tick()
+	}
+	for len(w.due[w.now]) > 0 {
+		first := w.due[w.now][0]
+		w.due[w.now] = w.due[w.now][1:]
+		first()
+	}
+	delete(w.due, w.now)
+	return cmp.Or(w.broken, w.check())
 }
 
 // check holds if only the owner's copy is heard, and only that runs on hosts that can freeze theirs.
@@ -231,7 +246,22 @@ var faults = []fault{
 		h.worker, h.keeper = until, until
 		w.after(w.upTo(w.length), func() { h.guard = until })
 	}},
-	{"worker restarts", func(_ *world, h *host, _ time.Duration) { h.request++ }},
+	{"worker restarts", func(_ *world, h *host, _ time.Duration) { h.restartWorker() }},
+	{"cut from the coordinators", func(_ *world, h *host, until time.Duration) { h.noCoordinators = until }},
+	{"outage of the coordinators", func(w *world, _ *host, until time.Duration) { w.stopCoordinators(until) }},
+	{"other point hosts", func(w *world, _ *host, _ time.Duration) { w.drawPointHosts() }},
+	{"other point hosts, and a cut from the coordinators", func(w *world, h *host, until time.Duration) {
+		w.drawPointHosts()
+		w.after(w.upTo(2*lease.RenewEvery(w.length)), func() { h.noCoordinators = until + w.length })
+	}},
+	{"cut from the coordinators, and the others restart", func(w *world, h *host, until time.Duration) {
+		h.noCoordinators = until + w.length
+		for _, other := range w.hosts {
+			if other != h {
+				w.after(w.upTo(3*w.length), other.restartWorker)
+			}
+		}
+	}},
 	{"election", func(w *world, _ *host, _ time.Duration) { w.elect() }},
 	{"host is left with the deposed leader", func(w *world, h *host, until time.Duration) {
 		h.stale, h.staleUntil = w.leader(), until

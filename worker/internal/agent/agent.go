@@ -69,6 +69,7 @@ type Agent struct {
 	asked        asked
 	warden       *quarantine.Warden
 	leases       *leases.Holder
+	guarantor    *leases.Guarantor
 	hostCommands *hostcommands.Runner
 	preparation  *prepare.Target
 	boot         boot.Boot

@@ -16,7 +16,9 @@ import (
 	"drover/internal/compat"
 	"drover/internal/crypto/sealed"
 	"drover/internal/errs"
+	"drover/internal/linux/diskspace"
 	"drover/internal/linux/proc"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/agent/kernel"
@@ -56,6 +58,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
 	f.Problems = a.drift.All()
+	if diskspace.Full(a.cfg.StateDir) { // first, because the leader keeps only so many
+		f.Problems = append([]reason.Reason{diskspace.Problem(a.cfg.StateDir, "it cannot record moves, starts or restore points")}, f.Problems...)
+	}
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, capacity.Store), Spill: capacity.Spill}
 	}

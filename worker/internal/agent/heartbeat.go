@@ -57,6 +57,9 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	}
 	a.learnAddresses(reply.Coordinators)
 	a.leases.Offer(reply.Leases)
+	if err := a.guarantor.RevokeBefore(reply.Succeeded); err != nil {
+		a.log.Warn("ended leases are revoked only until this worker restarts", "error", err)
+	}
 	a.router.Take(reply.Routes, reply.Cordoned)
 	a.compare(here, reply.Epochs)
 	for name, epoch := range reply.Outdated {

@@ -16,7 +16,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// serve answers coordinators' calls and takes in other workers' page channels, until ctx is done.
+// serve answers coordinators' calls and other workers' channels, until ctx is done.
 func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	server := link.NewServer(a.cfg.Identity, link.Options{Transfers: true, Log: a.log})
 	a.certs.Server = server
@@ -24,6 +24,7 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	transfers := func(p pki.Principal) bool { return p.Role == pki.RoleTransfer }
 	pages, files := server.Listener(link.ChannelPages, transfers), server.Listener(link.ChannelFiles, transfers)
 	points := server.Listener(link.ChannelPoints, transfers)
+	promises := server.Listener(promisesChannel, func(p pki.Principal) bool { return p.Role == pki.RoleWorker })
 	api := &http.Server{
 		Handler:           a.handler(),
 		ConnContext:       link.ConnContext,
@@ -36,6 +37,7 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, pages, a.TakePages)) })
 	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, files, a.TakeFiles)) })
 	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, points, a.kept.Receive)) })
+	g.Go(func() error { return unlessClosed(ctx, a.servePromises(ctx, promises)) })
 	context.AfterFunc(ctx, func() { api.Close() })
 }
 

@@ -3,7 +3,8 @@
 //
 // Three processes each freeze a tree at its lease's end: its keeper, the host's guard (guard.go) and the worker. The
 // kernel fences the tree without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs.
-// Only the worker renews. Start with Holder.
+// Only the worker renews: by a leader's answer, or else by the promises of other hosts (promises.go). Guarantor makes
+// this host's promises. Start with Holder.
 //
 // The kernel's fence is BPF programs on the tree's cgroup and link, which drop its packets and ARP for its address. All
 // parts count by CLOCK_BOOTTIME, so setting the clock changes nothing and a suspend counts.
@@ -15,6 +16,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -51,13 +53,16 @@ type Config struct {
 	// Fence says where a tree's packets are to be stopped.
 	Fence func(workload.Status) (network.TimedFence, error)
 	Ask   func(context.Context, lease.Request) (lease.Reply, error)
+	// Dial opens a channel to another host's Guarantor.
+	Dial func(ctx context.Context, host, address string) (net.Conn, error)
 	// StartGuard starts a process that outlives this one and calls Guard. watchdog may be nil.
 	StartGuard func(dir string, lock, watchdog *os.File) error
 	Log        *slog.Logger
 	Drift      *drift.Board // may be nil
 }
 
-// Holder holds the leases of one host. It has one request under way at a time, so answers take effect in order.
+// Holder holds the leases of one host. It has one request to the coordinators under way at a time, so their answers take
+// effect in order.
 type Holder struct {
 	cfg      Config
 	store    store
@@ -107,6 +112,7 @@ func (h *Holder) Run(ctx context.Context) {
 	defer beside.Wait()
 	supervise := sync.OnceFunc(func() {
 		beside.Go(func() { h.supervise(ctx) })
+		beside.Go(func() { h.seekPromises(ctx) })
 		beside.Go(func() { h.cfg.Drift.Watch(ctx, "leases", h.checkFences) })
 	})
 	for ctx.Err() == nil {
@@ -134,7 +140,7 @@ func (h *Holder) round(ctx context.Context) time.Duration {
 	if len(req.Claims) == 0 {
 		return lease.RenewEvery(lease.Min)
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(shortest/4, time.Second))
+	ctx, cancel := context.WithTimeout(ctx, askWithin(shortest))
 	defer cancel()
 	sent := freezer.Now()
 	reply, err := h.cfg.Ask(ctx, req)
@@ -151,6 +157,8 @@ func (h *Holder) round(ctx context.Context) time.Duration {
 		}
 		if a := reply[c.Workload]; a.ID != 0 {
 			wait = min(wait, lease.RenewEvery(a.For))
+		} else if c.Holds == 0 && !a.Released { // the leader is just recording its guarantors
+			wait = min(wait, lease.RenewEvery(lease.Min))
 		}
 		err := h.apply(c, reply[c.Workload], sent)
 		if h.note(c.Workload, err); h.all[c.Workload].ID != c.Holds {
@@ -159,6 +167,9 @@ func (h *Holder) round(ctx context.Context) time.Duration {
 	}
 	return wait
 }
+
+// askWithin returns how long an answer may take, given the length of the shortest lease.
+func askWithin(shortest time.Duration) time.Duration { return max(shortest/4, time.Second) }
 
 // request drops the leases that are over, and returns the claims for all others, renewals first.
 func (h *Holder) request() (req lease.Request, shortest time.Duration) {
@@ -201,16 +212,24 @@ func (h *Holder) apply(c lease.Claim, a lease.Answer, sent time.Duration) error 
 	case held.ID == 0, a.ID == 0 && !cgroup.Group(e.Fence.Cgroup).Populated() && !h.cfg.Tree(c.Workload).Restartable:
 		return h.takeDown(c.Workload)
 	case a.ID != 0:
-		if late := freezer.Now() - e.Until; late > 0 {
-			h.cfg.Log.Warn("a lease is renewed after its end: the tree is thawed", "workload", c.Workload, "frozen", late)
-		}
+		return h.renew(c.Workload, e, held)
+	case held != e.Held:
 		e.Held = held
-		if err := h.extend(c.Workload, e); err != nil {
-			return err
-		}
-		return errors.Join(h.follow(c.Workload, e), h.removeSpare(c.Workload))
+		return h.put(c.Workload, e)
 	}
 	return nil
+}
+
+// renew replaces the lease of e by held.
+func (h *Holder) renew(name string, e entry, held lease.Held) error {
+	if late := freezer.Now() - e.Until; late > 0 {
+		h.cfg.Log.Warn("a lease is renewed after its end: the tree is thawed", "workload", name, "frozen", late)
+	}
+	e.Held = held
+	if err := h.extend(name, e); err != nil {
+		return err
+	}
+	return errors.Join(h.follow(name, e), h.removeSpare(name))
 }
 
 // follow moves a lease's fence to the workload's present tree and address. The old fence stays until the new one is up.

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -56,7 +57,7 @@ func (v Backups) WriteText(w io.Writer) {
 	if len(v.Keep) > 0 {
 		keep = v.Keep.String()
 	}
-	Fact(w, "backups", fmt.Sprintf("every %s to %s, keeping %s", Span(v.Every), strings.Join(v.To, ", "), keep))
+	Fact(w, "backups", fmt.Sprintf("every %s to %s, keeping %s", Span(v.Every), cmp.Or(strings.Join(v.To, ", "), "hosts that are yet to be chosen"), keep))
 	for _, b := range v.Stored {
 		Fact(w, "newest", b.Host+":"+b.Path)
 	}

@@ -133,6 +133,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
 		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
+		taken.Contents.Memory = workload.Rebuilt(t.e.Status().Memory())
 	}
 	if err == nil {
 		err = t.checkFound(ctx)

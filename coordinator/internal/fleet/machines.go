@@ -1,0 +1,36 @@
+package fleet
+
+import (
+	"net"
+	"strings"
+
+	"drover/coordinator/consensus"
+	"drover/coordinator/record"
+)
+
+// SharesMachine reports whether a host runs on the machine of a coordinator. It matches them by the kernel's boot id, or
+// by address, which covers one that has not been heard yet.
+func (f *Fleet) SharesMachine(h record.Host, coordinator consensus.Server) bool {
+	kernel, _, _ := strings.Cut(f.Report(h.Name).Facts.Boot, "+") // the rest counts soft reboots
+	return kernel != "" && kernel == f.members.BootOf(coordinator.Name) || machineOf(h.Address) == machineOf(coordinator.Address)
+}
+
+// NeededForMajority reports whether the coordinators would have no majority without a host's machine.
+func (f *Fleet) NeededForMajority(h record.Host, coordinators []consensus.Server) bool {
+	voters, elsewhere := 0, 0
+	for _, c := range coordinators {
+		if !c.Voter {
+			continue
+		}
+		voters++
+		if !f.SharesMachine(h, c) {
+			elsewhere++
+		}
+	}
+	return elsewhere < voters && elsewhere <= voters/2
+}
+
+func machineOf(address string) string {
+	machine, _, _ := net.SplitHostPort(address)
+	return machine
+}
