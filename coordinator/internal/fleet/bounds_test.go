@@ -25,7 +25,11 @@ func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said := make([]reason.Reason, 100)
 	said[0].Code, said[1].Code, said[2].Code = reason.NetworkOverlaps, reason.HostSilent, reason.StartFilesDiffer
 	said[3].Code, said[4].Code, said[5].Code = reason.ServiceDown, reason.ServiceStopped, reason.DiskFull
+	said[6].Code, said[7].Code = reason.VolumeMissing, reason.MountPending
 	got := boundProblems(said)
+	if !reflect.DeepEqual(got[6:8], said[6:8]) {
+		t.Errorf("the problems of volumes became %+v", got[6:8])
+	}
 	if !reflect.DeepEqual(got[3:6], said[3:6]) {
 		t.Errorf("the problems of a project and a disk became %+v", got[3:6])
 	}

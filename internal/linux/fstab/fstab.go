@@ -29,10 +29,10 @@ type entry struct {
 type Table []entry
 
 // Read returns this host's Table.
-func Read() (Table, error) { return readBelow("") }
+func Read() (Table, error) { return ReadBelow("") }
 
-// readBelow is Read for files whose paths have a prefix.
-func readBelow(root string) (Table, error) {
+// ReadBelow is Read for files whose paths have a prefix.
+func ReadBelow(root string) (Table, error) {
 	listed, err := readFstab(root + "/etc/fstab")
 	if err != nil {
 		return nil, err

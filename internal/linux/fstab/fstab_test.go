@@ -54,7 +54,7 @@ func TestAPathIsRefusedWhileAFileSystemIsYetToCoverIt(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			table, err := readBelow(dir)
+			table, err := ReadBelow(dir)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -40,7 +40,9 @@ func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []wor
 		tree.Members[pid] = true
 	}
 	unsearched, theirs := crowded(w.Name, here)
-	isKnown := func(pid int) bool { return theirs[pid] || tree.Belongs(pid) || execs.Has(w.Name, pid) || tree.InJob(pid) }
+	isKnown := func(pid int) bool {
+		return theirs[pid] || tree.Belongs(pid) || execs.Has(w.Name, pid) || tree.InJob(pid)
+	}
 	all, err := inspectVolumes(ctx, tree.Spec, here, isKnown)
 	if err != nil {
 		return err

@@ -135,13 +135,13 @@ func firstEntries(dir string) []fs.DirEntry {
 func (s *search) walk(top string) {
 	s.addUsed(top)
 	left := maxEntries
-	_ = fs.WalkDir(os.DirFS(top), ".", func(name string, d fs.DirEntry, err error) error { // what cannot be read has no links
+	_ = fs.WalkDir(os.DirFS(top), ".", func(name string, d fs.DirEntry, _ error) error { // what cannot be read has no links
 		path := filepath.Join(top, name)
 		left--
 		switch {
 		case left < 0:
 			return fs.SkipAll
-		case err != nil:
+		case d == nil: // top is missing
 		case d.Type() == fs.ModeSymlink:
 			s.addUsed(path)
 		case d.IsDir():
