@@ -46,6 +46,7 @@ func TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired(t *testing.T) 
 	s := podmanCluster(t, true)
 	on(t, s.Alpha, "echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl -q enable --now nginx")
 	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
+	s.LeaveClients(t, "web")
 	s.Move(t, "web", "beta")
 
 	t.Log("neither its package, nor a timer, nor a socket starts it where it has left")

@@ -132,6 +132,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	const asItWas = `test "$(find /srv/site* /srv/both* -type f | sort | xargs)" = "/srv/both/betas /srv/site/uploads/betas" && ! test -e /var/lib/drover/*/departures.json`
 	s.Do(t, "run", "client", "--host", "alpha", "--user", "33", "--volume", "/srv/both:/both", "--volume", "/srv/site/uploads:/uploads", "--", "python3", "/srv/member.py", "7072")
 	s.Do(t, "run", "server", "--host", "alpha", "--volume", "/srv/both:/both", "--volume", "/srv/site:/srv/site", "--", "python3", "/srv/member.py", "7071")
+	s.LeaveClients(t, "client", "server")
 	server.does(`os.umask(0), listen("path", "/both/socket"), listen("busy", "/both/busy"), listen("abstract", "\0a\0b"), listen("packets", "\0packets", SOCK_SEQPACKET)`)
 	client.does(`[call(i, "/both/socket") for i in range(100)], call("half", "\0a\0b", own="\0mine"), call("packet", "\0packets", SOCK_SEQPACKET)`)
 	server.does(`[accept(i, "path") for i in range(100)], accept("half", "abstract"), accept("packet", "packets"), held[3].setsockopt(SOL_SOCKET, SO_PASSCRED, 1)`)
@@ -177,8 +178,8 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 
 	// A descriptor in flight cannot be kept.
 	client.does(`send_fds(held[1], [b"!"], [door.fileno()])`)
-	if m, _ := s.Migrate(t.Context(), nil, "server", "beta", "--with", "client"); m.Phase != migration.RolledBack || !strings.Contains(m.Reason, "a descriptor is on its way") {
-		t.Fatalf("with a descriptor in flight the move has ended as %s: %s", m.Phase, m.Reason)
+	if m, err := s.Migrate(t.Context(), nil, "server", "beta", "--with", "client"); m.Phase != migration.RolledBack || !strings.Contains(m.Reason, "a descriptor is on its way") {
+		t.Fatalf("with a descriptor in flight the move has ended as %s: %s (%v)", m.Phase, m.Reason, err)
 	}
 	server.says(`[os.close(fd) for fd in recv_fds(held[1], 9, 9)[1]]`, "[None]")
 	intact(s.Alpha)
@@ -255,6 +256,7 @@ func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 		back.says(`all(held[name].recv(99) == name.encode() for name in ("address", "loopback", "socket", "outside"))`, "True")
 	}
 
+	s.LeaveClients(t, "back")
 	// Only the connection that leaves the set is reset, and both trees get a pid namespace.
 	s.Refuses(t, errs.Refused, []string{"to 10.77.0.40:5432"}, "migrate", "front", "--to", "beta", "--with", "back")
 	others := takePids(t, s.Beta, append(pidsOf(t, s, "front"), pidsOf(t, s, "back")...))
