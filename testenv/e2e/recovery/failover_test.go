@@ -97,9 +97,8 @@ func TestPointHostsRenewALeaseWithoutTheCoordinator(t *testing.T) {
 	alpha, beta, coordinator := f.Alpha, f.Beta, f.Coordinators[0]
 	f.runLeased(t, length.String(), "--every", "1h", "--to", "beta")
 	f.leased(t)
-	drill := fixture.Decode[api.Drill](t, f.Cluster, "drill", name)
-	if probes := drill.Results[0].Probes; len(probes) != 1 || !probes[0].Passed {
-		t.Errorf("a drill without probes has not tried its port: %+v", drill)
+	if said := f.Do(t, "drill", name); !regexp.MustCompile(`tcp \S*7000 +passed`).MatchString(said) {
+		t.Errorf("a drill without probes has not tried its port:\n%s", said)
 	}
 
 	resumeCoordinator := stop(t, coordinator, "drover coordinator")
@@ -109,7 +108,8 @@ func TestPointHostsRenewALeaseWithoutTheCoordinator(t *testing.T) {
 	resumeBeta := stop(t, beta, workerProcess)
 	hosttest.Eventually(t, "it is frozen without its point host too", func() bool { return frozen(alpha) })
 	resumeBeta()
-	f.speaks(t, alpha)
+	resumed := time.Now()
+	hosttest.Eventually(t, "the point host's return thaws it", func() bool { return f.heard.last("alpha", time.Now()).Seen.After(resumed) })
 
 	// The coordinator returns, and only alpha cannot reach it.
 	fixture.Sh(t, alpha.Host, "ip route add blackhole "+strings.Split(coordinator.Options.Address, "/")[0])
