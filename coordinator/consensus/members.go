@@ -16,17 +16,6 @@ type Server struct {
 	Redirected bool
 }
 
-// OutlivesOne reports whether servers keep a majority after the loss of any one of them.
-func OutlivesOne(servers []Server) bool {
-	voters := 0
-	for _, s := range servers {
-		if s.Voter {
-			voters++
-		}
-	}
-	return voters-1 > voters/2
-}
-
 // Servers returns the members in this node's latest configuration, at the addresses where it reaches them.
 func (n *Node) Servers() []Server {
 	f := n.raft.GetConfiguration()

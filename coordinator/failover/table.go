@@ -75,9 +75,9 @@ func (t *Table) Fallback(l lease.Lease, hosts map[string]record.Host) *lease.Fal
 
 // Appointment returns the change that gives a lease the wanted guarantors, or nil. A confirmed lease gets them only when
 // its host claims the present ID, so that the host knows of no others than the present and the former ones.
-func Appointment(w record.Workload, c lease.Claim, wanted []string) record.Change {
+func (t *Table) Appointment(w record.Workload, c lease.Claim, wanted []string) record.Change {
 	if l := w.Lease; !slices.Equal(wanted, l.Guarantors.Current()) && (!l.Confirmed || c.Holds == l.ID) {
-		return record.LeaseGuarantors{Name: w.Name, ID: l.ID, Hosts: wanted}
+		return record.LeaseReissue{Name: w.Name, ID: l.ID, Guarantors: &lease.Guarantors{Hosts: wanted}}
 	}
 	return nil
 }

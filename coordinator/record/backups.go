@@ -2,8 +2,11 @@ package record
 
 import "drover/coordinator/api"
 
-// DefaultBackupsFormat is the first format in which backups are made unless an admin has ended them.
-const DefaultBackupsFormat = 10
+// defaultBackupsFormat is the first format in which backups are made unless an admin has ended them.
+const defaultBackupsFormat = 10
+
+// BackupsByDefault reports whether backups are to be made without a schedule.
+func (s *State) BackupsByDefault() bool { return !s.NoBackups && s.FormatNow() >= defaultBackupsFormat }
 
 // BackupsSet sets the schedule of the record's backups. nil ends it.
 type BackupsSet struct {
@@ -25,6 +28,6 @@ func (b BackupsSet) apply(s *State, _ meta) error {
 		}
 	}
 	s.Backups = b.Schedule
-	s.NoBackups = b.Schedule == nil && s.FormatNow() >= DefaultBackupsFormat
+	s.NoBackups = b.Schedule == nil && s.FormatNow() >= defaultBackupsFormat
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/model/lease"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
@@ -85,8 +84,6 @@ const (
 	TypeNetworkAdd    Type = "network-add"
 	TypeNetworkRemove Type = "network-remove"
 	TypeHostTunnel    Type = "host-tunnel"
-
-	TypeLeaseGuarantors Type = "lease-guarantors"
 )
 
 // since maps each command type that the first record format lacks to the format that introduced it. An older
@@ -130,8 +127,6 @@ var since = map[Type]int{
 	TypeNetworkAdd:    routes.Format,
 	TypeNetworkRemove: routes.Format,
 	TypeHostTunnel:    routes.Format,
-
-	TypeLeaseGuarantors: lease.Format,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -234,8 +229,6 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeNetworkAdd:    decode[NetworkAdd],
 	TypeNetworkRemove: decode[NetworkRemove],
 	TypeHostTunnel:    decode[HostTunnel],
-
-	TypeLeaseGuarantors: decode[LeaseGuarantors],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

@@ -61,47 +61,39 @@ func (c LeaseConfirm) apply(s *State, _ meta) error {
 	})
 }
 
-// LeaseGuarantors gives a lease other guarantors, and a new ID by which its host confirms them. If the lease is confirmed,
-// the host must have claimed it under its present ID.
-type LeaseGuarantors struct {
-	Name  string   `json:"name"`
-	ID    uint64   `json:"id"`
-	Hosts []string `json:"hosts,omitempty"`
-}
-
-func (LeaseGuarantors) kind() Type        { return TypeLeaseGuarantors }
-func (g LeaseGuarantors) subject() string { return g.Name }
-
-func (g LeaseGuarantors) apply(s *State, _ meta) error {
-	return s.changeLease(g.Name, g.ID, func(l *lease.Lease) {
-		next := lease.Guarantors{Hosts: g.Hosts}
-		if l.Confirmed {
-			next.Former = l.Guarantors.Current()
-		}
-		l.ID, l.Guarantors = s.nextLeaseID(), &next
-	})
-}
-
 // LeaseReissue gives a lease a new ID, so that it can be granted again after the leader has revoked it. A recovery that
 // rests on the old ID is refused from then on.
 type LeaseReissue struct {
 	Name string `json:"name"`
 	ID   uint64 `json:"id"`
+	// Guarantors, unless nil, replaces the lease's by its Hosts, which the owner confirms by the new ID. If the lease is
+	// confirmed, the owner must have claimed it under its present ID.
+	Guarantors *lease.Guarantors `json:"guarantors,omitempty" since:"10,needed"`
 }
 
 func (LeaseReissue) kind() Type        { return TypeLeaseReissue }
 func (r LeaseReissue) subject() string { return r.Name }
 
 func (r LeaseReissue) apply(s *State, _ meta) error {
-	return s.changeLease(r.Name, r.ID, func(l *lease.Lease) { l.ID = s.nextLeaseID() })
+	return s.changeLease(r.Name, r.ID, func(l *lease.Lease) {
+		l.ID = s.nextLeaseID()
+		if r.Guarantors == nil {
+			return
+		}
+		next := lease.Guarantors{Hosts: r.Guarantors.Hosts}
+		if l.Confirmed {
+			next.Former = l.Guarantors.Current()
+		}
+		l.Guarantors = &next
+	})
 }
 
 // Expiry is a leader's statement that a lease has expired and that it will not grant it again.
 type Expiry struct {
 	ID   uint64 `json:"id"`
 	Term uint64 `json:"term"` // in any other term another leader may have granted it
-	// Revoked are the guarantors that have revoked the lease, and whose last promise has ended.
-	Revoked []string `json:"revoked,omitempty" since:"10"`
+	// Revoked has, as its Hosts, the guarantors that have revoked the lease, and whose last promise has ended.
+	Revoked *lease.Guarantors `json:"revoked,omitempty" since:"10"`
 }
 
 // proves returns an error unless e is about w's current lease, from the current Raft term, and has its guarantors' word.
@@ -112,7 +104,7 @@ func (e Expiry) proves(w Workload, c meta) error {
 		return conflict("%s has no lease %d", w.Name, e.ID)
 	case e.Term != c.term:
 		return conflict("the lease of %s ran out in term %d, and may have been renewed since", w.Name, e.Term)
-	case !w.Lease.Guarantors.StoppedBy(e.Revoked):
+	case !w.Lease.Guarantors.StoppedBy(e.Revoked.Current()):
 		return conflict("the guarantors of %s may still renew its lease", w.Name)
 	}
 	return nil

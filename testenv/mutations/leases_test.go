@@ -24,7 +24,7 @@ var leaseBreakages = []breakage{
 	{"lease: any claim confirms it", []edit{{leaseTable, "c.Holds == l.ID && ", ""}}, leaseSim},
 	{"lease: a verdict of another term stands", []edit{{leaseRecord, "case e.Term != c.term:", "case false:"}}, leaseSim},
 	{"lease: a verdict on another one stands", []edit{{leaseRecord, " || w.Lease.ID != e.ID", ""}}, leaseSim},
-	{"lease: a verdict needs no guarantor", []edit{{leaseRecord, "case !w.Lease.Guarantors.StoppedBy(e.Revoked):", "case false:"}}, leaseSim},
+	{"lease: a verdict needs no guarantor", []edit{{leaseRecord, "case !w.Lease.Guarantors.StoppedBy(e.Revoked.Current()):", "case false:"}}, leaseSim},
 	{"lease: the last promise is not waited for", []edit{{leaseTerms, "idle[host] >= l.Wait()", "true"}}, leaseSim},
 	{"lease: one guarantor's promise renews it", []edit{{leasePromise, "!slices.Contains(by, host)", "len(by) == 0 || host == \"\""}}, leaseSim},
 	{"lease: promised after its revocation", []edit{{leasePromise, "if l.Revoked[workload].Covers(g) {", "if false {"}}, leaseSim},

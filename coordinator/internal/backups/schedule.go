@@ -32,7 +32,7 @@ func scheduleOf(s *record.State) api.BackupSchedule {
 	if s.Backups != nil {
 		return *s.Backups
 	}
-	if s.NoBackups || s.RecoveryKey == "" || s.FormatNow() < record.DefaultBackupsFormat {
+	if !s.BackupsByDefault() || s.RecoveryKey == "" {
 		return api.BackupSchedule{}
 	}
 	for range s.Protected() {

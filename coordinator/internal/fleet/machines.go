@@ -30,6 +30,17 @@ func (f *Fleet) NeededForMajority(h record.Host, coordinators []consensus.Server
 	return elsewhere < voters && elsewhere <= voters/2
 }
 
+// OutlivesOne reports whether servers keep a majority after the loss of any one of them.
+func OutlivesOne(servers []consensus.Server) bool {
+	voters := 0
+	for _, s := range servers {
+		if s.Voter {
+			voters++
+		}
+	}
+	return voters-1 > voters/2
+}
+
 func machineOf(address string) string {
 	machine, _, _ := net.SplitHostPort(address)
 	return machine

@@ -7,6 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/crypto/recoverykey"
@@ -32,7 +33,7 @@ func (pr *Protector) survivesOneMachine(was record.Workload, all []record.Worklo
 	const remedy = "run three coordinators on three machines: drover token new --role coordinator; or leave out --auto"
 	hosts, _ := view.PointHosts(w)
 	switch older := pr.withoutPromises(w.Owner, hosts); {
-	case older != "" && !was.Auto() && !consensus.OutlivesOne(pr.node.Servers()):
+	case older != "" && !was.Auto() && !fleet.OutlivesOne(pr.node.Servers()):
 		return errs.New(errs.Refused, "with --auto, the loss of a coordinator would freeze %s: host %s runs an older release, "+
 			"in which only the coordinators renew a lease", w.Name, older).WithNext("upgrade it; or " + remedy)
 	case len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h protect.Host) bool { return !h.NeededForMajority }):

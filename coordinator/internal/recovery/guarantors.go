@@ -76,7 +76,7 @@ func (g guarantors) expire(ctx context.Context, w casualty) error {
 	revoked, left := w.Lease.Outwaited(idle)
 	switch {
 	case w.Lease.Guarantors.StoppedBy(revoked):
-		w.expiry.Revoked = revoked
+		w.expiry.Revoked = &lease.Guarantors{Hosts: revoked}
 		return nil
 	case left > 0:
 		return errs.New(errs.Unavailable, "%w", promisedError{left}).WithNext("wait: it is recovered then, unless %s is back", w.Owner)
@@ -131,7 +131,7 @@ func (g guarantors) risks(w record.Workload) []reason.Reason {
 	case i >= 0:
 		why = reason.New(reason.LeaseAtRisk, "the loss of %s would freeze %s: it stores its points, and the coordinators have no majority without it",
 			hosts[i], w.Name).WithCommand("let another host store them, with drover protect %s --to HOST; or "+remedy, w.Name, w.Name)
-	case len(hosts) == 0 && !consensus.OutlivesOne(coordinators):
+	case len(hosts) == 0 && !fleet.OutlivesOne(coordinators):
 		why = reason.New(reason.LeaseAtRisk, "the loss of a coordinator would freeze %s: no host with its restore points can renew its lease", w.Name).
 			WithCommand("upgrade drover on all machines, and see that it gets points: drover show %s", w.Name)
 	default:

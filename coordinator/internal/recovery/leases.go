@@ -71,7 +71,7 @@ func (rc *Recovery) answerClaims(host string, req lease.Request) (reply lease.Re
 				continue
 			}
 			rc.leases.troubles[w.Name] = base.Short(claim.Trouble)
-			appointment := failover.Appointment(w, claim, rc.guarantors.choose(s, w, coordinators))
+			appointment := rc.leases.table.Appointment(w, claim, rc.guarantors.choose(s, w, coordinators))
 			if change := cmp.Or(appointment, failover.Confirmation(w, claim, req.Watchdog)); change != nil {
 				news = append(news, change)
 			}

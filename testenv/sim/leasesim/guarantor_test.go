@@ -107,7 +107,7 @@ func (w *world) taken(was record.Workload, expiry *record.Expiry) {
 	if expiry == nil {
 		return
 	}
-	if len(expiry.Revoked) > 0 {
+	if len(expiry.Revoked.Current()) > 0 {
 		w.note(was.Owner, "recovered with the guarantors' word")
 	}
 	if was.Lease.Guarantors.Changing() {

@@ -46,7 +46,7 @@ func (l *leader) hear(h *host, c lease.Claim, reply func(lease.Answer)) {
 		a := l.table.Answer(l.sees, h.name, c, l.clock)
 		if a.ID != 0 {
 			a.Fallback = l.table.Fallback(*l.sees.Lease, w.record.Hosts)
-			appointment := failover.Appointment(l.sees, c, w.pointHostsBut(h.name))
+			appointment := l.table.Appointment(l.sees, c, w.pointHostsBut(h.name))
 			if change := cmp.Or(appointment, failover.Confirmation(l.sees, c, h.watchdog)); change != nil {
 				w.later(4, func() { _ = w.apply(change) })
 			}
@@ -78,8 +78,9 @@ func (l *leader) tick() {
 	}
 	sees := l.sees
 	l.revoke(sees, func(idle map[string]time.Duration) {
-		expiry.Revoked, _ = sees.Lease.Outwaited(idle)
-		if !sees.Lease.Guarantors.StoppedBy(expiry.Revoked) { // the record must refuse the verdict
+		revoked, _ := sees.Lease.Outwaited(idle)
+		expiry.Revoked = &lease.Guarantors{Hosts: revoked}
+		if !sees.Lease.Guarantors.StoppedBy(revoked) { // the record must refuse the verdict
 			w.note(sees.Owner, "still promised")
 			w.later(2, func() { _ = w.apply(record.LeaseReissue{Name: name, ID: expiry.ID}) })
 		}
