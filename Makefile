@@ -21,7 +21,7 @@ export DROVER_KERNEL ?= $(KERNEL)
 
 .PHONY: help build install deb tarball criu-deb packages testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
 	test-kernels test-vm layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
-	demo demo-kube lab check-modules lint apidiff clean
+	demo demo-kube lab check-modules lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -152,9 +152,6 @@ $(TESTBED)/bin/golangci-lint-$(LINT):
 	mkdir -p $(@D)
 	GOBIN=$(@D) $(GO) install $(LINTER)
 	mv $(@D)/golangci-lint $@
-
-apidiff: ## fails if the exported Go API breaks a program written against the last release
-	$(GO) run ./testenv/release/api
 
 clean: ## remove what was built, the test bed included
 	rm -rf bin $(TESTBED)

@@ -194,7 +194,8 @@ func (ex *Executor) takeBack(ctx context.Context, o *ending, told bool) {
 	}
 	_ = o.e.WithLock(ctx, func() error { // it fails only if the worker ends
 		r := o.e.Record()
-		if sameTree(o.Tree)(&r) != nil || r.Stopping != records.ByOrder || ex.endings.Of(o.e).Load() != o.number {
+		isSameTree := sameTree(o.Tree)(&r) == nil
+		if !isSameTree || r.Stopping != records.ByOrder || ex.endings.Of(o.e).Load() != o.number {
 			return nil
 		}
 		startable := r.Service.Name != "" || r.Spec.Traits().Sandboxed
