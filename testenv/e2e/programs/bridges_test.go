@@ -37,8 +37,9 @@ cat > /srv/site/relay <<'END'
 use IO::Socket::INET;
 select(undef, undef, undef, 0.1) until $db = IO::Socket::INET->new("127.0.0.1:6380");
 $listener = IO::Socket::INET->new(LocalAddr => "10.89.37.1:7000", Listen => 1, ReuseAddr => 1);
-$c = $listener->accept;
-while (<$c>) { print $db $_; print $c scalar <$db> }
+while ($c = $listener->accept) {
+	while (<$c>) { print $db $_; print $c scalar <$db> }
+}
 END
 printf '[Service]\nExecStart=/usr/bin/perl /srv/site/relay\n' > /etc/systemd/system/relay.service
 echo 'server { listen 80; access_log off; location / { proxy_pass http://127.0.0.1:8000; } }' > /etc/nginx/sites-available/default
@@ -112,6 +113,10 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 		awaitSettled(t, s, name)
 	}
 	areOn(s.Beta, all...)
+	soon(t, s.Beta, "podman exec app perl -e 'open F, q(/proc/net/tcp); exit !grep /:1F40 00000000:0000 0A/, <F>'")
+	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
+		t.Errorf("after the crash the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
+	}
 	s.Do(t, "rm", "app", "--host", "alpha")
 	hasNoContainer(t, s.Alpha)
 	s.Move(t, "db", "alpha")
