@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -205,9 +206,15 @@ func TestASourceThatComesBackLateDoesNotActOnAVerdictThatTheRecordHasMovedOnFrom
 	})
 }
 
+// sourceKeeper is a host that accepts the order to keep a source. Its tree ends all the same.
+type sourceKeeper struct{ workerapi.Calls }
+
+func (sourceKeeper) KeepSource(context.Context, migration.ID, migration.Epoch) error { return nil }
+
 // endsOnItsFiles is a migration of redis whose tree was killed on beta soon after its move, with a volume that alpha sees too.
 func (c *cluster) endsOnItsFiles(files workerapi.FilesState) migration.ID {
 	c.t.Helper()
+	c.world.serve = func(h *fakeWorker) workerapi.Worker { return sourceKeeper{workerapi.CallsOf(h)} }
 	c.addHost("alpha")
 	beta := c.addHost("beta")
 	spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Volumes: []workload.Volume{{Host: "/srv/nfs", Inside: "/data", Shared: true}}}
