@@ -106,6 +106,8 @@ type (
 	RetentionPart = retention.Part
 	// Lease lets a host run a workload that has automatic failover.
 	Lease = lease.Lease
+	// Guarantors are the hosts that renew a lease while no coordinator does.
+	Guarantors = lease.Guarantors
 	// Labels are the labels of a host or a workload.
 	Labels = labels.Set
 	// Reason says why something is wrong or waits.
