@@ -6,7 +6,7 @@ import "drover/coordinator/api"
 const defaultBackupsFormat = 10
 
 // BackupsByDefault reports whether backups are to be made without a schedule.
-func (s *State) BackupsByDefault() bool { return !s.NoBackups && s.FormatNow() >= defaultBackupsFormat }
+func BackupsByDefault(s *State) bool { return !s.NoBackups && s.FormatNow() >= defaultBackupsFormat }
 
 // BackupsSet sets the schedule of the record's backups. nil ends it.
 type BackupsSet struct {

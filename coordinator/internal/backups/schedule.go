@@ -32,7 +32,7 @@ func scheduleOf(s *record.State) api.BackupSchedule {
 	if s.Backups != nil {
 		return *s.Backups
 	}
-	if !s.BackupsByDefault() || s.RecoveryKey == "" {
+	if !record.BackupsByDefault(s) || s.RecoveryKey == "" {
 		return api.BackupSchedule{}
 	}
 	for range s.Protected() {
