@@ -143,7 +143,7 @@ func (s *site) reportsOwnCopies(t *testing.T) {
 	if said := s.typeIn(t, "drover maintain new --do 'systemctl reboot' --dry-run"); strings.Count(said, reason.OwnCopy) != 2 {
 		t.Error("the dry run does not warn of both units")
 	}
-	s.Refuses(t, errs.Refused, []string{"drover prepare new"}, "maintain", "new", "--do", "systemctl reboot")
+	s.Refuses(t, errs.Refused, []string{"would start its own"}, "maintain", "new", "--do", "systemctl reboot")
 	fixture.Sh(t, s.New.Host, "systemctl start nginx")
 	if a := s.Ask(t, "prepare", "new", "nginx"); !a.Is(errs.Refused) || !strings.Contains(a.Out, "systemctl stop nginx.service") {
 		t.Errorf("a copy that runs is not left to a person: %s", a)
