@@ -74,7 +74,7 @@ func TestDockerExecAndRestorePointsDoNotDisturbEachOther(t *testing.T) {
 		docker run -d --network own --name plain small sleep inf
 		docker run -d --network own --name term -it small sh`)
 	adoptAsSet(t, s, all)
-	s.Refuses(t, errs.Refused, []string{"--accept files-only:term"}, "protect", "plain", "--every", "1s")
+	s.Refuses(t, errs.Refused, []string{"have only files"}, "protect", "plain", "--every", "1s")
 	s.Do(t, "update", "term", "--accept", "files-only:term")
 	s.Do(t, "protect", "plain", "--every", "1s")
 	on(t, s.Alpha, `for name in `+all+`; do

@@ -110,6 +110,7 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	soon(t, s.Alpha, "ss -Hltn sport = 7071 | grep -q .")
 	answers(s.Alpha)
 	s.Do(t, "adopt", "sharer", "--unit", "sharer", "--host", "alpha")
+	s.LeaveClients(t, "sharer")
 	all := sharedMemory(t, s.Alpha)
 
 	for _, c := range [][2]string{{"attach(c.shmget(7001, 0, 0), 1)", "is also attached by"}, {`mapped("/dev/shm/ring", 1 << 20)`, "ring is also used by"}} {
