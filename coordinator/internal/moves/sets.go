@@ -206,6 +206,8 @@ func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 			f.Grade, f.Mend = "", ""
 		case f.Check == workerapi.CheckCold:
 			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: f.With + " depends on it, and is stopped first"}
+		case f.Check == "volumes":
+			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: "the files that it shares with " + f.With + " move with both"}
 		default:
 			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: "its connections that need " + f.With + " move with both"}
 		}

@@ -35,7 +35,7 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	report = doctorRefuses(t, s, "web", "beta")
 	finds(t, report, "NO-GO configuration", "drover update web --volume /var/www/shop`")
 	finds(t, report, "NO-GO clients", "drover update web --address")
-	s.Refuses(t, errs.Refused, []string{"--volume /var/www/shop"}, "protect", "web")
+	s.Refuses(t, errs.Refused, []string{"/var/www/shop, which stays behind"}, "protect", "web")
 	s.Do(t, "update", "web", "--volume", "/var/www/shop", "--address", "10.77.0.61/24")
 	s.Move(t, "web", "beta")
 	on(t, s.Beta, "grep page /var/www/shop/index.html; ip address | grep 10.77.0.61")

@@ -221,6 +221,7 @@ func movesCrowdOfASet(t *testing.T, s *fixture.Cluster) {
 	pid := hosttest.Run(t, s.Alpha.Host, "sh", "-c", `setsid python3 -c "$0" <>/dev/null >&0 2>&0 & echo $!`, pool)
 	s.Do(t, "adopt", "pool", "--host", "alpha", "--address", "10.77.0.64/24", "--pid", pid)
 	t.Cleanup(func() { s.Ask(t, "rm", "--force", "pool") })
+	s.LeaveClients(t, "crowd")
 	conn := fixture.Dial(t, s.Client, "10.77.0.64:7001")
 	fixture.Check(t, clients.Echo.Ask(conn))
 	for _, name := range []string{"crowd", "pool"} {

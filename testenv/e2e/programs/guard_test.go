@@ -17,7 +17,7 @@ import (
 func skipsStart(t *testing.T, m *cluster.Member, unit string) {
 	t.Helper()
 	if state := on(t, m, "systemctl start "+unit+"; systemctl show -P ActiveState "+unit); state != "inactive" && state != "failed" {
-		t.Fatalf("%s has started a second %s, which is %s", m.Name, unit, state)
+		t.Fatalf("%s has started a second %s, which is %s:\n%s", m.Name, unit, state, on(t, m, "systemctl status "+unit+"; systemctl cat "+unit+"; ps -e -o pid,cgroup:60,args"))
 	}
 }
 

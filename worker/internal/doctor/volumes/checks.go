@@ -2,31 +2,56 @@ package volumes
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 )
 
 // checkSourceVolumes says what would go wrong with the files of the workload's volumes when they leave this host.
-func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
+func checkSourceVolumes(f *base.Findings, all []volumeFacts, here []workload.Status) {
 	for _, v := range all {
 		checkReach(f, v)
 		checkOverlaps(f, v, false)
-		var writers []base.Owner
-		for _, u := range v.users {
-			if u.writes {
-				writers = append(writers, u.Owner)
-			}
-		}
-		if len(writers) > 0 {
-			f.Undecided("volumes", "writer:"+v.dir, "stop it before the move, or run it as part of the service",
-				"volume %s is also written by %s, which stays here: the first file is %s", v.dir, base.Who(writers), writers[0].What)
+		checkWriters(f, v, here)
+	}
+}
+
+// checkWriters refuses a volume that other processes write to, unless they are another workload's that moves too. That
+// workload may not list the directory yet: a container's named volumes are found at its first move.
+func checkWriters(f *base.Findings, v volumeFacts, here []workload.Status) {
+	writers := map[string][]base.Owner{} // by workload, or by ""
+	for _, u := range v.users {
+		if u.writes {
+			name := workloadOf(u.Pid, here)
+			writers[name] = append(writers[name], u.Owner)
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(writers)) {
+		fix := "stop it before the move, or run it as part of the service"
+		if name != "" {
+			fix = "move it together with " + name + ", by --with"
+		}
+		f.Undecided("volumes", "writer:"+v.dir, fix,
+			"volume %s is also written by %s, which stays here: the first file is %s", v.dir, base.Who(writers[name]), writers[name][0].What)
+		f.List[len(f.List)-1].With = name
+	}
+}
+
+// workloadOf returns the name of the movable workload that has a process, or "".
+func workloadOf(pid int, here []workload.Status) string {
+	for _, w := range here {
+		if mayMove(w) && slices.Contains(proc.InCgroup(w.Cgroup), pid) {
+			return w.Name
+		}
+	}
+	return ""
 }
 
 // checkTargetVolumes says what the workload's volumes would meet in their directories on this host.

@@ -39,10 +39,7 @@ func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []wor
 	for _, pid := range pids {
 		tree.Members[pid] = true
 	}
-	unsearched, theirs := crowded(w.Name, here)
-	isKnown := func(pid int) bool {
-		return theirs[pid] || tree.Belongs(pid) || execs.Has(w.Name, pid) || tree.InJob(pid)
-	}
+	isKnown := func(pid int) bool { return tree.Belongs(pid) || execs.Has(w.Name, pid) || tree.InJob(pid) }
 	all, err := inspectVolumes(ctx, tree.Spec, here, isKnown)
 	if err != nil {
 		return err
@@ -51,11 +48,8 @@ func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []wor
 		return err
 	}
 	f := &tree.Findings
-	checkSourceVolumes(f, all)
+	checkSourceVolumes(f, all, here)
 	checkSingleFiles(tree, f)
-	if len(all) > 0 && len(unsearched) > 0 {
-		f.OK("volumes", "not checked whether these services write to its volumes, because they have too many descriptors: %s", base.Some(unsearched))
-	}
 	for _, v := range all {
 		if v.origin != nil {
 			if tree.Inv.Carried == nil {

@@ -163,5 +163,9 @@ func wrote(pid int, at time.Time) bool {
 
 // anyMember reports whether this host has any file of these volumes.
 func anyMember(paths []string) bool {
-	return slices.ContainsFunc(paths, func(volume string) bool { return anyExists(volumes.Members(volume)) })
+	exists := func(path string) bool {
+		_, err := os.Lstat(path)
+		return !os.IsNotExist(err)
+	}
+	return slices.ContainsFunc(paths, func(volume string) bool { return slices.ContainsFunc(volumes.Members(volume), exists) })
 }

@@ -39,7 +39,7 @@ func TestWhatSharesAVolumesDirectoryIsSaid(t *testing.T) {
 		c.facts.dir = "/srv/db"
 		inv := workerapi.Inventory{Carried: map[string]workerapi.Origin{"/srv/db": *on("nfs4", "nas:/x", 7, "7@1")}}
 		source, target := &base.Findings{Host: "alpha"}, &base.Findings{Host: "beta"}
-		checkSourceVolumes(source, []volumeFacts{c.facts})
+		checkSourceVolumes(source, []volumeFacts{c.facts}, nil)
 		checkTargetVolumes(target, inv, []volumeFacts{c.facts})
 		verdicts := func(f *base.Findings) string {
 			var all []string
