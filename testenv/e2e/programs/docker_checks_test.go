@@ -116,7 +116,11 @@ func TestContainersThatCannotBeDumpedMoveColdAndAreRecoveredOnTheirFiles(t *test
 		return got.Out
 	}
 	on(t, s.Alpha, "mkdir /srv/bucket")
-	says("of proxy have only files", "protect", "db", "--every", "3s", "--offsite", "/srv/bucket")
+	s.Refuses(t, errs.Refused, []string{"have only files"}, "protect", "db", "--every", "3s", "--offsite", "/srv/bucket")
+	for _, name := range []string{"agent", "proxy", "term"} {
+		s.Do(t, "update", name, "--accept", "files-only:"+name)
+	}
+	s.Do(t, "protect", "db", "--every", "3s", "--offsite", "/srv/bucket")
 	on(t, s.Beta, `docker exec db redis-cli config set maxclients 77; docker exec proxy sh -c 'echo volume > /certs/key'
 		docker exec term sh -c 'echo common > /common/f'`)
 	awaitMorePoints(t, s, "proxy", 2)

@@ -68,8 +68,8 @@ func runNeedy(t *testing.T, s *fixture.Cluster, args ...string) {
 	t.Helper()
 	on(t, s.Alpha, "mkdir -p /srv/needy/private; chown 33 /srv/needy/private; chmod 700 /srv/needy/private; chmod 777 /srv/needy")
 	t.Cleanup(func() { _, _ = s.Alpha.Run(context.WithoutCancel(t.Context()), "rm", "-rf", "/srv/needy") })
-	s.Do(t, slices.Concat([]string{"run", "needy", "--host", "alpha", "--volume", "/srv/needy:/data", "--address", "10.77.0.60/24",
-		"--accept", "ipc:SEM_UNDO"}, args)...)
+	s.Do(t, slices.Concat([]string{"run", "needy", "--host", "alpha", "--volume", "/srv/needy:/data", "--address", "10.77.0.60/24"}, args)...)
+	s.Do(t, "update", "needy", "--accept", "ipc:SEM_UNDO")
 	awaitOutput(t, s, "needy", "ready")
 }
 
