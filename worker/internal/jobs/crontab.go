@@ -180,6 +180,7 @@ func cronEntries() (all []line) {
 		}
 		text, _ := os.ReadFile(file) // it may just have been removed
 		for _, l := range parseCrontab(file, string(text)).lines {
+			l.job.Public = isPublic(file, info)
 			if l.job.Script != "" {
 				l.job.Schedule = scheduleOfDir(all, path.Dir(file))
 			}
@@ -189,6 +190,12 @@ func cronEntries() (all []line) {
 		}
 	}
 	return all
+}
+
+// isPublic reports whether every user can read one of cron's files. Hardened hosts close the directory instead.
+func isPublic(file string, info fs.FileInfo) bool {
+	dir, err := os.Stat(path.Dir(file))
+	return err == nil && dir.Mode()&0o001 != 0 && info.Mode()&0o004 != 0
 }
 
 // mostText is the size in bytes of the largest crontab or script that is read.
@@ -210,7 +217,10 @@ func exists(file string) bool {
 }
 
 // editCrontab changes one of cron's files. It keeps the owner and mode, or gives a new file those that cron demands.
-func editCrontab(file string, edit func(*crontab)) error {
+func editCrontab(file string, edit func(*crontab)) error { return editClosing(file, 0, edit) }
+
+// editClosing is editCrontab, and also takes the permissions closed from a file that it changes.
+func editClosing(file string, closed fs.FileMode, edit func(*crontab)) error {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -230,6 +240,7 @@ func editCrontab(file string, edit func(*crontab)) error {
 	case path.Dir(file) == userCrontabs:
 		f.Mode, f.User.Name, f.Group.Name = 0o600, path.Base(file), "crontab"
 	}
+	f.Mode &^= closed
 	return startfiles.Host{}.Write(f)
 }
 

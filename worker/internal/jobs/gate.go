@@ -156,7 +156,15 @@ func (g Gate) Add(j Job) error {
 	if err := j.CheckHost(); err != nil || j.Unit != "" {
 		return err
 	}
-	return editCrontab(j.File, func(c *crontab) { c.add(j); c.setGate(j, string(g)) })
+	return g.addEntry(j)
+}
+
+func (g Gate) addEntry(j Job) error {
+	var closed os.FileMode
+	if !j.Public { // its command and variables may hold secrets
+		closed = 0o077
+	}
+	return editClosing(j.File, closed, func(c *crontab) { c.add(j); c.setGate(j, string(g)) })
 }
 
 // Retire switches a job off without a gate: it disables a unit, and turns a cron entry into a comment.

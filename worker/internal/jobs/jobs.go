@@ -40,6 +40,8 @@ type Job struct {
 	Schedule  string   `json:"schedule,omitempty"`
 	Command   string   `json:"command,omitempty"`
 	Variables []string `json:"variables,omitempty"` // the assignments above it in File
+	// Public says that every user can read File. Otherwise only root may read the job on its next host.
+	Public bool `json:"public,omitempty"`
 
 	User string `json:"user,omitempty"`
 	// Off says that the job has yet to be switched on, and Unwritten that it has come from another host and never was.

@@ -1,6 +1,9 @@
 package jobs
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -147,6 +150,34 @@ func TestAnOptionsValueIsNotTakenForAContainerOrUser(t *testing.T) {
 		for _, c := range []Candidate{entry, timer} {
 			if got, why := c.TieTo(db); (got == Clear) != follows {
 				t.Errorf("%s %s: %d (%s)", c.Unit, line, got, why)
+			}
+		}
+	}
+}
+
+func TestAnEntryArrivesWithNoMoreReadersThanItHad(t *testing.T) {
+	write := func(dirMode, mode os.FileMode) string {
+		t.Helper()
+		dir := t.TempDir()
+		file := filepath.Join(dir, "shop")
+		if err := errors.Join(os.WriteFile(file, []byte("# own\n"), mode), os.Chmod(file, mode), os.Chmod(dir, dirMode)); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	for _, c := range []struct{ dir, file, want os.FileMode }{{0o755, 0o644, 0o644}, {0o755, 0o600, 0o600}, {0o755, 0o640, 0o600}, {0o700, 0o644, 0o600}} {
+		source := write(c.dir, c.file)
+		info, err := os.Stat(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, target := range []string{filepath.Join(t.TempDir(), "new"), write(0o755, 0o644)} {
+			job := Job{File: target, Schedule: "@daily", User: "root", Command: "backup --password secret", Public: isPublic(source, info)}
+			if err := Gate("db").addEntry(job); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := os.Stat(target); err != nil || got.Mode() != c.want {
+				t.Errorf("an entry of a file with mode %o in a directory with %o arrives in %v: %v", c.file, c.dir, got, err)
 			}
 		}
 	}
