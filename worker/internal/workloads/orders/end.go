@@ -94,6 +94,9 @@ func (ex *Executor) beginLocked(ctx context.Context, o *ending, prepare func(*re
 	}
 	ex.Outputs.SetStopping(o.e, r.OutputHeld && r.State == workload.Running)
 	o.BySystemd, o.exit, o.number = runsAsUnit, o.e.Exited(), ex.endings.Of(o.e).Add(1)
+	if r.Kept != nil { // its dump holds it, and would keep even a killed tree from ending
+		return ex.Dumper.EndKept(ctx, r)
+	}
 	return nil
 }
 
