@@ -164,7 +164,8 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		if r != nil {
 			Fact(w, "recovered", recoveryText(*r))
 		}
-		if r != nil && !r.Earlier.IsZero() && time.Since(r.Time) < retention.Grace(false) {
+		isRecoveredTree := r != nil && (l.Status.Last == nil || !l.Status.Last.At.After(r.Time))
+		if isRecoveredTree && !r.Earlier.IsZero() && time.Since(r.Time) < retention.Grace(false) {
 			Fact(w, "earlier point", fmt.Sprintf("%s, the last before it was started afresh; drover list points %s", Clock(r.Earlier), l.Name))
 		}
 	}
