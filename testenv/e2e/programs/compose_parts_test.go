@@ -30,8 +30,10 @@ END
 	s.Refuses(t, errs.Refused, []string{"other-x-1", "/srv/shop/compose.yaml"}, "migrate", "shop", "--to", "beta")
 	const has = "docker image inspect -f '{{.Id}}' small; docker ps --all --quiet; find /srv | sort; cat compose.yaml"
 	before := on(t, s.Beta, shop+"docker compose down >&2; docker create --name theirs small x >&2; "+has)
-	s.Refuses(t, errs.Refused, []string{"container theirs", "compose cannot read it"}, "migrate", "shop", "--to", "beta")
-	s.Do(t, "update", "db", "--accept", "image:small", "--accept", "project:shop")
+	s.Refuses(t, errs.Refused, []string{"container theirs"}, "migrate", "shop", "--to", "beta")
+	s.Do(t, "update", "db", "--accept", "image:small")
+	s.Refuses(t, errs.Refused, []string{"compose cannot read it"}, "migrate", "shop", "--to", "beta")
+	s.Do(t, "update", "db", "--accept", "project:shop")
 
 	t.Log("a rollback leaves both hosts as they were")
 	failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "kill -9 $(pgrep -x redis-server)") })

@@ -332,6 +332,7 @@ func pairMoves(t *testing.T, s *fixture.Cluster, kind string) {
 func systemVMoves(t *testing.T, s *fixture.Cluster) {
 	s.Do(t, "run", "objects", "--host", "alpha", "--", "setpriv", "--reuid", "65534", "--regid", "65533", "--clear-groups", "sh", "-c",
 		"ipcmk -S 2 -p 660; ipcmk -Q; ipcmk -M 8192 -p 604; exec shm -kind sysv -key -77 -say 100ms")
+	s.Do(t, "update", "objects", "--accept", "ipc:SEM_UNDO")
 	last, first := 0, ""
 	thereAndBack(t, s, "objects", func(t *testing.T, moves int) {
 		r := saysMore(t, s, "objects", "rounds", last)

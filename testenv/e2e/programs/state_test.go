@@ -214,8 +214,9 @@ func TestAwkwardStates(t *testing.T) {
 		fails(t, s, []string{"packet mode"}, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead")
 		s.AwaitState(t, "fifo", workload.Running)
 	})
-	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
+	t.Run("events that drover may have caused can be given up", func(t *testing.T) {
 		runSundry(t, s, "nosy", "/disk/nosy", "-only", "watch for reads")
+		s.Do(t, "update", "nosy", "--accept", "inotify:sundry")
 		s.Move(t, "nosy", "beta")
 	})
 	t.Run("inotify events that are not read are not lost", func(t *testing.T) {

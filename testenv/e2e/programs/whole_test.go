@@ -142,6 +142,7 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	s.Do(t, "unprotect", "counts")
 	soon(t, s.Alpha, "systemctl -q is-active counts")
 	upgrade(t, s.Alpha, "v4", upgraded)
+	s.LeaveClients(t, "counts")
 	s.Move(t, "counts", "beta")
 	if version := versionOf(t, s.Beta, countsCommand); version != "v1" {
 		t.Errorf("after another recovery and a move it has the library %s", version)
