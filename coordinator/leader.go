@@ -65,6 +65,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.networks = networks.New(n, l.fleet)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
+	l.moves.SetPrelude(l.protection.BeforeMove)
 	l.projects = &projects.Projects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
 	l.moves.Projects = l.projects
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)

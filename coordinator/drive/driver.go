@@ -45,8 +45,9 @@ type driver struct {
 	by       string // in whose name it proposes
 	slog     *slog.Logger
 	turns    *Turns
-	progress func(workerapi.SessionState) // publishes progress; called from run's goroutine
-	waiting  func([]reason.Reason)        // likewise, for the reasons to wait
+	progress func(workerapi.SessionState)   // publishes progress; called from run's goroutine
+	waiting  func([]reason.Reason)          // likewise, for the reasons to wait
+	prelude  func(record.Migration) Prelude // may be nil
 
 	view      View
 	workload  record.Workload
@@ -76,6 +77,7 @@ func (d *driver) run(ctx context.Context) error {
 	d.happened = make(chan func())
 	d.slots = map[string]*slot{}
 	d.watching = map[migration.Role]bool{}
+	d.beginPrelude(ctx)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {

@@ -78,6 +78,8 @@ func (v *View) forward() []Action {
 	m := v.Migration
 	if m.Phase == migration.Admitted {
 		switch {
+		case v.Prelude.Code != "":
+			return []Action{{Do: Wake, At: v.Now.Add(idle), Why: v.Prelude}}
 		case !v.Target.Known:
 			return []Action{{Do: Open, Role: migration.Target, Epoch: m.Epoch}}
 		case !v.Source.Known:

@@ -14,6 +14,9 @@ import (
 
 // Set keeps one driver for each migration that is under way, as long as this coordinator leads.
 type Set struct {
+	// Prelude plans what a migration waits for first. It may be set before Run.
+	Prelude func(record.Migration) Prelude
+
 	log   Log
 	hosts Hosts
 	by    string
@@ -87,7 +90,7 @@ func (s *Set) underWay() (ids []migration.ID) {
 
 func (s *Set) drive(ctx context.Context, id migration.ID) {
 	d := &driver{
-		id: id, log: s.log, hosts: s.hosts, by: s.by, slog: s.slog, turns: &s.turns,
+		id: id, log: s.log, hosts: s.hosts, by: s.by, slog: s.slog, turns: &s.turns, prelude: s.Prelude,
 		inventory: s.inventory(id),
 		progress:  func(st workerapi.SessionState) { s.note(id, st) },
 		waiting:   func(waits []reason.Reason) { s.noteWaits(id, waits) },

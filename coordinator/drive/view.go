@@ -6,6 +6,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -17,7 +18,8 @@ type View struct {
 	Source    Side
 	Target    Side
 	Now       time.Time
-	Ahead     *Turn // the turn to wait for before the freeze, or nil
+	Ahead     *Turn         // the turn to wait for before the freeze, or nil
+	Prelude   reason.Reason // set while a Prelude runs
 	Mates     Mates
 	stakes    stakes
 }

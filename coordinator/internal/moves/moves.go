@@ -44,6 +44,9 @@ func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l 
 // Run drives the migrations until ctx is done.
 func (mv *Moves) Run(ctx context.Context) { mv.drivers.Run(ctx) }
 
+// SetPrelude sets drive.Set.Prelude.
+func (mv *Moves) SetPrelude(plan func(record.Migration) drive.Prelude) { mv.drivers.Prelude = plan }
+
 // Live returns what a migration's driver knows beyond the record.
 func (mv *Moves) Live(id migration.ID) drive.Live { return mv.drivers.Live(id) }
 

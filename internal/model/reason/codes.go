@@ -265,7 +265,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForSet, "The service moves with others, which have not come as far yet."},
 	{WaitsForDoctor, "The doctor is looking whether the service can move."},
 	{WaitsForMigration, "Another migration is moving the service."},
-	{WaitsForPoints, "Restore points that a cordoned host keeps are yet to go to other hosts."},
+	{WaitsForPoints, "Restore points on a cordoned host, or on the target of their service's move, are yet to go to other hosts."},
 	{WaitsToRetry, "A move could not begin, or was undone, and is tried again."},
 	{WaitsForLeader, "A majority of the coordinators answers, and none of them leads yet."},
 	{WaitsForMembers, "A change of the cluster's key would cut some members off if it went on now."},

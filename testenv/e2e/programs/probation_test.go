@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,37 @@ func TestAKeptSourceCanGoOn(t *testing.T) {
 	s.Do(t, "rm", "app", "--host", "beta")
 	s.Move(t, "app", "beta")
 	obeys(t, s, s.Beta, "app", "echo $mind", "alpha")
+}
+
+func TestAKeptSourceMakesWayForAFailover(t *testing.T) {
+	s := newCluster(t)
+	keepsNotes(t, s)
+	writesAndDies(t, s)
+	s.Do(t, "protect", "app", "--every", "1h", "--auto", "--lease", "3s")
+	newestPoint(t, s, "app")
+	s.AwaitWorkload(t, "app", "its lease is confirmed", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
+	powerOff(t, s.Beta)
+	s.AwaitWorkload(t, "app", "it runs on alpha", func(w api.Workload) bool { return w.Owner == "alpha" && w.Status.State == workload.Running })
+	obeys(t, s, s.Alpha, "app", "cat /notes/file", "alpha beta")
+	if log := s.Alpha.Daemon.Log(); strings.Contains(log, "cannot clean up") {
+		t.Errorf("the hold of the kept source was in the way:\n%s", log)
+	}
+}
+
+func TestAServiceOutlastsThePointHostThatItHasJustMovedTo(t *testing.T) {
+	s := newCluster(t)
+	keepsNotes(t, s)
+	s.Do(t, "protect", "app", "--every", "1h")
+	before := newestPoint(t, s, "app")
+	s.Move(t, "app", "beta")
+	powerOff(t, s.Beta)
+	s.AwaitSilent(t, "beta")
+	points := fixture.Decode[api.PointList](t, s, "list", "points", "app").Points
+	if !slices.ContainsFunc(points, func(p api.Point) bool { return p.Host == "alpha" && !p.Time.Before(before.Time) }) {
+		t.Fatalf("alpha has no point: %+v", points)
+	}
+	s.Do(t, "recover", "app", "--off", "beta", "--reason", "a test has switched it off")
+	obeys(t, s, s.Alpha, "app", "echo $mind; cat /notes/file", "alpha alpha")
 }
 
 func TestAKeptSourceGoesAfterADay(t *testing.T) {
