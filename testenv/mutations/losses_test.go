@@ -38,7 +38,7 @@ var switchedFaults = []switched{
 		drawing{"web,store", "^migrate: .*alone", 1,
 			`cold;`, "60s"}, "3: health is ok, and web does not answer; it is exited"},
 	{"a cold move kills a program that could not save", []edit{{"worker/internal/workloads/moves/cold_stop.go", "if err := src.stopAndWait(ctx, r); err != nil {",
-		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, errStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
+		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, stops.ErrStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
 		drawing{"draft", "^full-disk: @draft data|^migrate: draft --to ~draft --mode cold$", 2, // a full state disk ends the move before the stop
 			`^0s full-disk[^;]*7s;[1-3]\d\dms migrate.*cold;`, "3m"}, "2: draft has lost"},
 	{"a maintenance causes a failover", []edit{{"coordinator/internal/recovery/outages.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},
