@@ -17,7 +17,7 @@ const leaseTime, renewEvery = 6 * time.Second, 2 * time.Second
 
 // leaseName changes when the steps need other policies, or leave marks that older releases would misread. The manifest
 // grants only its own release's lease.
-const leaseName = Name + "-2"
+const leaseName = Name + "-3"
 
 // whileLeading runs lead whenever this instance has the lease, until ctx ends.
 func (c *Controller) whileLeading(ctx context.Context, lead func(context.Context)) {
