@@ -15,12 +15,20 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
 // A breakage is built only in the long tier. This test finds one that a renaming has outdated much sooner.
 func TestEveryBreakageCompiles(t *testing.T) {
 	every := slices.Concat(breakages, oldFaults)
+	for _, f := range switchedFaults {
+		b := breakage{name: f.name}
+		for _, e := range f.edits {
+			b.edits = append(b.edits, edit{e.file, e.from, strings.ReplaceAll(e.to, "FAULT", "true")})
+		}
+		every = append(every, b)
+	}
 	c := newChecker(t, every)
 	for _, b := range every {
 		broken, err := b.broken()

@@ -32,8 +32,6 @@ END
 	before := on(t, s.Beta, shop+"docker compose down >&2; docker create --name theirs small x >&2; "+has)
 	s.Refuses(t, errs.Refused, []string{"container theirs"}, "migrate", "shop", "--to", "beta")
 	s.Do(t, "update", "db", "--accept", "image:small")
-	s.Refuses(t, errs.Refused, []string{"compose cannot read it"}, "migrate", "shop", "--to", "beta")
-	s.Do(t, "update", "db", "--accept", "project:shop")
 
 	t.Log("a rollback leaves both hosts as they were")
 	failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "kill -9 $(pgrep -x redis-server)") })

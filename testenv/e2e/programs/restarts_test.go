@@ -354,7 +354,7 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	s.Do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
 	s.Do(t, "protect", "idle", "--every", "1h", "--to", "beta")
 	s.Do(t, "stop", "idle")
-	s.Do(t, "recover", "idle") // beta's systemd knows nothing of it
+	s.Do(t, "recover", "idle")                                                              // beta's systemd knows nothing of it
 	s.Do(t, "run", "job", "--host", "alpha", "--", "sh", "-c", "echo ran; sleep 3; exit 3") // it outlasts the watch of drover start
 	on(t, s.Alpha, "systemctl stop shop")
 	s.AwaitState(t, "shop", workload.Exited)

@@ -27,10 +27,19 @@ type Remnants interface {
 // NoRemnants is the Remnants of a Host that lacks the feature. It proves nothing, and keeps nothing.
 type NoRemnants struct{}
 
+// Changed implements Remnants.
 func (NoRemnants) Changed(context.Context, migration.ID, files.Moment) (bool, error) {
 	return true, nil
 }
-func (NoRemnants) Files(migration.ID) workerapi.FilesState      { return "" }
+
+// Files implements Remnants.
+func (NoRemnants) Files(migration.ID) workerapi.FilesState { return "" }
+
+// SetAside implements Remnants.
 func (NoRemnants) SetAside(context.Context, migration.ID) error { return nil }
-func (NoRemnants) Stay(context.Context, migration.ID) error     { return nil }
-func (NoRemnants) KeepsImages(string) bool                      { return false }
+
+// Stay implements Remnants.
+func (NoRemnants) Stay(context.Context, migration.ID) error { return nil }
+
+// KeepsImages implements Remnants.
+func (NoRemnants) KeepsImages(string) bool { return false }

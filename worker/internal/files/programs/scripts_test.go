@@ -54,6 +54,6 @@ func TestAScriptThatHasChangedSinceItsStartIsStale(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatal("an upgrade that keeps the file's time is not noticed")
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) //nolint:forbidigo // between two tries
 	}
 }

@@ -37,12 +37,12 @@ func TestAnOrderThatArrivesWhileAMoveOpensTakesNoPoint(t *testing.T) {
 		if err := g.Protect("db", everySecond); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) //nolint:forbidigo // a bubble's time
 		if n := begun.Load(); n != 0 {
 			t.Fatalf("%d points were begun", n)
 		}
 		resume()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) //nolint:forbidigo // a bubble's time
 		if begun.Load() == 0 {
 			t.Error("no point follows")
 		}

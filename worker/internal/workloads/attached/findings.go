@@ -44,10 +44,9 @@ func (f *findings) refuseMove(fix, format string, args ...any) *workerapi.Findin
 }
 
 // undecided adds a refusal that the operator can overrule by recording decision.
-func (f *findings) undecided(check, decision, fix, format string, args ...any) *workerapi.Finding {
+func (f *findings) undecided(check, decision, fix, format string, args ...any) {
 	one := f.add(check, fix, format, args...)
 	one.Verdict, one.Grade, one.Decision = workerapi.NoGo, "", decision
-	return one
 }
 
 // Notes searches for the jobs of a workload that has just been adopted or updated, and says what it has found.

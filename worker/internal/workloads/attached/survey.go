@@ -80,11 +80,13 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 				return v, err
 			}
 			i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear })
-			if i >= 0 && tie == jobs.Clear {
+			switch {
+			case i < 0:
+			case tie == jobs.Clear:
 				tie, found.why = jobs.Related, why+", because it may belong to "+rivals[i].Name
-			} else if i >= 0 && rivals[i].wouldTake(j) { // it has not searched for its jobs since this one has come
+			case rivals[i].wouldTake(j): // it has not searched for its jobs since this one has come
 				found.owner = rivals[i].Name
-			} else if i >= 0 {
+			default:
 				found.rival = rivals[i].Name
 			}
 		}
