@@ -27,7 +27,7 @@ func require(ctx context.Context, need api.Need, action string) error {
 }
 
 func mayNotReadLogs(p pki.Principal) error {
-	err := errs.New(errs.Forbidden, "%s may not read logs: that takes the role operator, or the right --logs", p)
+	err := errs.New(errs.Forbidden, "%s may not read logs: it takes a caller of the role operator, or one with the right --logs", p)
 	if p.Role == pki.RoleOperator {
 		return err.WithNext("ask an admin: drover operator set %s --role %s --logs --key FILE", p.Name, p.Level)
 	}

@@ -108,6 +108,7 @@ func testMoves(t *testing.T, f firewall) {
 	}
 	goOn("at first")
 
+	c.LeaveClients(t, "routed")
 	var moves []migration.ID
 	for _, name := range names {
 		id := fixture.Decode[api.Migration](t, c, "migrate", name, "--to", "beta", "--probation", "3m", "--detach").ID

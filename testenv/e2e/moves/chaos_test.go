@@ -363,7 +363,7 @@ func (c *trial) awaitOutcome() api.Migration {
 	c.Insist(t, "resolve", string(m.ID), "--target-is-dead", "--vouch", m.Target, "--reason", "a test has struck it")
 	m = c.AwaitEnd(t, c.id)
 	c.AwaitWorkload(t, struckTree, "the target has given its place back", func(w api.Workload) bool { return len(w.Copies) == 0 })
-	fixture.Sh(t, c.target.Host, "rm -rf "+c.rooms.dir+".drover-set-aside*")
+	fixture.Sh(t, c.target.Host, "rm -rf "+c.rooms.dir+".drover-set-aside* /var/lib/drover/set-aside.json")
 	return m
 }
 

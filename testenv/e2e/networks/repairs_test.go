@@ -140,7 +140,7 @@ func (s *site) whileMoving(f func(removal)) {
 	s.drover("run slow --host beta -- /usr/local/bin/slow")
 	s.reach(s.Client, s.door("beta", 7006))
 	s.reach(s.Client, s.door("beta", 7007))
-	s.drover("migrate slow --to alpha --mode cold --freeze-deadline 10m --detach")
+	s.drover("migrate slow --to alpha --mode cold --freeze-deadline 10m --leave-clients --detach")
 	s.holds(alpha, "the program starts", "ss -ltn | grep -q :7006")
 	f(removal{"the barrier of a cold move", "nft flush ruleset", "drops inet drover-starting-slow in"})
 	fixture.Sh(s.t, alpha, "touch /usr/local/ready")
