@@ -179,6 +179,7 @@ func TestAServiceAndAContainerMoveWithTheirAddresses(t *testing.T) {
 	p.drover("adopt box --host alpha --container podman:box --network vpc")
 	box := strings.Replace(p.at("box"), ":7000", ":7002", 1)
 	web, six := p.at("web"), strings.Replace(p.at("six"), ":7000", ":7001", 1)
+	p.LeaveClients(t, "web", "six") // some clients use alpha's address, and their connections are relayed
 	thereAndBack := func(name string, kept []*client, all ...*client) {
 		for _, to := range []string{"beta", "alpha"} {
 			p.Move(t, name, to, "--policy", "must-move", "--probation", "1s") // the clients leave little idle CPU time
