@@ -3,6 +3,7 @@ package moves
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,7 +63,7 @@ func (mv *Moves) checkTargets(ctx context.Context, all *set, to string) (Examina
 			return Examination{}, err
 		}
 		exam, err := checkOn(target)
-		if err == nil || ctx.Err() != nil || exam.Unfinished() {
+		if err == nil || ctx.Err() != nil || exam.Unfinished() || errors.As(err, new(UnmovableError)) {
 			return exam, err
 		}
 		refused[plan.Move{Workload: w.Name, Host: target}] = err.Error()
