@@ -122,6 +122,9 @@ linters:
       # because what comes of it is asserted next, needs no word at each place.
       - path: _test\.go
         linters: [revive, unparam, errcheck]
+      # Both are formats: operators hold X25519 recovery keys, and S2 is a codec of image streams.
+      - linters: [staticcheck]
+        text: SA1019.*(age\.\w+X25519|s2\.Encode)
 
 formatters:
   enable: [gofmt, goimports]

@@ -5,7 +5,7 @@ BIN     ?= bin
 TESTBED := $(or $(DROVER_TESTBED),$(CURDIR)/.testbed)
 VERSION := $(shell packaging/version)
 STATIC  := CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X main.release=$(VERSION)'
-LINT    := v2.15.0
+LINT    := v2.16.0
 MINUTES ?= 60
 # With go run, the tests would outlive a make that gets SIGTERM.
 SUITE_RUN = $(GO) build -buildvcs=false -o $(BIN)/suite ./testenv/suite && exec $(BIN)/suite $(if $(PARALLEL),-parallel $(PARALLEL)) \

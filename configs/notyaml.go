@@ -21,7 +21,7 @@ var notYAML = []struct {
 // WhyNotYAML explains what is wrong with a text for which the parser has returned err.
 func WhyNotYAML(text []byte, err error) string {
 	said, syntax := strings.CutPrefix(err.Error(), "yaml: ")
-	if !syntax || strings.HasPrefix(said, "unmarshal errors") { // it is YAML
+	if !syntax { // it is YAML
 		return said
 	}
 	n := 0

@@ -127,12 +127,13 @@ func badFlag(err error) string {
 		return err.Error()
 	}
 	name, value := bad.GetFlag().Name, bad.GetValue()
-	switch kind := bad.GetFlag().Value.Type(); {
-	case kind == "int" && errors.Is(err, strconv.ErrRange):
-		return fmt.Sprintf("--%s %s is too large a number", name, value)
-	case kind == "int":
+	switch bad.GetFlag().Value.Type() {
+	case "int":
+		if _, err := strconv.ParseInt(value, 0, 0); errors.Is(err, strconv.ErrRange) {
+			return fmt.Sprintf("--%s %s is too large a number", name, value)
+		}
 		return fmt.Sprintf("--%s %q is not a whole number", name, value)
-	case kind == "bool":
+	case "bool":
 		return fmt.Sprintf("--%s %q is neither true nor false", name, value)
 	}
 	return fmt.Sprintf("--%s: %s", name, errors.Unwrap(bad))

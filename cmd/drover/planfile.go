@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"drover/configs"
 	"drover/coordinator/api"
@@ -83,7 +84,7 @@ func (c *planCount) UnmarshalYAML(n *yaml.Node) error {
 	}
 	count, err := strconv.Atoi(strings.TrimSpace(n.Value))
 	if err != nil {
-		return errs.New(errs.Invalid, "line %d: %q is not a whole number", n.Line, n.Value)
+		return errs.New(errs.Invalid, "%q is not a whole number", n.Value)
 	}
 	*c = planCount(count)
 	return nil
@@ -94,11 +95,8 @@ func (s *planSpan) UnmarshalYAML(n *yaml.Node) error {
 	if strings.TrimSpace(n.Value) == "0" {
 		err = errs.New(errs.Invalid, "0 has no unit: leave it out for the default")
 	}
-	if err != nil {
-		return errs.New(errs.Invalid, "line %d: %w", n.Line, err)
-	}
 	*s = planSpan(d)
-	return nil
+	return err
 }
 
 func (t *planTime) UnmarshalYAML(n *yaml.Node) error {
@@ -106,20 +104,14 @@ func (t *planTime) UnmarshalYAML(n *yaml.Node) error {
 		return nil
 	}
 	at, err := parseDate(n.Value, time.UTC)
-	if err != nil {
-		return errs.New(errs.Invalid, "line %d: %w", n.Line, err)
-	}
 	*t = planTime(at)
-	return nil
+	return err
 }
 
 func (s *planSize) UnmarshalYAML(n *yaml.Node) error {
 	size, err := configs.ParseSize(n.Value)
-	if err != nil {
-		return errs.New(errs.Invalid, "line %d: %w", n.Line, err)
-	}
 	*s = planSize(size)
-	return nil
+	return err
 }
 
 // readPlan reads the text of file as a plan of migrations.
@@ -191,8 +183,12 @@ func badPlan(file, verb string, content []byte, err error) error {
 		return errs.New(errs.Invalid, "plan %s is empty", file).WithNext("drover %s --help shows what one looks like", verb)
 	}
 	text := configs.WhyNotYAML(content, err)
-	if many := new(yaml.TypeError); errors.As(err, &many) {
-		text = errs.List(many.Errors)
+	if many, ok := errors.AsType[*yaml.LoadErrors](err); ok {
+		var all []string
+		for _, e := range many.Errors {
+			all = append(all, fmt.Sprintf("line %d: %s", e.Mark.Line, e.Message))
+		}
+		text = errs.List(all)
 	}
 	text = unknownKey.ReplaceAllString(text, "there is no key $1")
 	for from, to := range map[string]string{
@@ -200,7 +196,7 @@ func badPlan(file, verb string, content []byte, err error) error {
 		"into main.siteFile": "as a plan", "into []main.siteGroup": "as a list of groups", "into main.siteGroup": "as a group",
 		"into []main.siteMember": "as a list of services", "into main.siteProbes": "as a service", "into string": "as text",
 		"into main.planOptions": "as options", "into time.Duration": "as a duration such as 5m", "into int": "as a number", "into time.Time": "as a time",
-		"cannot unmarshal !!": "cannot read a ", "into bool": "as true or false",
+		"cannot construct !!": "cannot read a ", "into bool": "as true or false",
 	} {
 		text = strings.ReplaceAll(text, from, to)
 	}

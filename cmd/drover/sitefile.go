@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -49,7 +49,7 @@ func (m *siteMember) UnmarshalYAML(n *yaml.Node) error {
 	}
 	for i := 0; i < len(n.Content); i += 2 { // the decoder is strict only about its own types
 		if key := n.Content[i]; !slices.Contains(memberKeys, key.Value) {
-			return errs.New(errs.Invalid, "line %d: there is no key %s", key.Line, key.Value)
+			return &yaml.LoadErrors{Errors: []*yaml.LoadError{{Mark: yaml.Mark{Line: key.Line}, Message: "there is no key " + key.Value}}}
 		}
 	}
 	return n.Decode(&m.siteProbes)

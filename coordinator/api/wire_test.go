@@ -326,8 +326,8 @@ func TestEveryCallMeansTheSameOverTheWire(t *testing.T) {
 	everyone := func(context.Context, Need) error { return nil }
 	far := calls(overHTTP(t, echo{}, everyone), t.Context())
 	near := calls(echo{}, t.Context())
-	for i := range reflect.TypeFor[Coordinator]().NumMethod() {
-		name := reflect.TypeFor[Coordinator]().Method(i).Name
+	for method := range reflect.TypeFor[Coordinator]().Methods() {
+		name := method.Name
 		if near[name] == nil {
 			t.Errorf("%s is not tried", name)
 			continue

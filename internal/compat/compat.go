@@ -73,8 +73,7 @@ func newestBelow(t reflect.Type, seen map[reflect.Type]bool) int {
 		return newestBelow(t.Elem(), seen)
 	case reflect.Struct:
 		n := First
-		for i := range t.NumField() {
-			f := t.Field(i)
+		for f := range t.Fields() {
 			if !f.IsExported() {
 				continue
 			}

@@ -97,8 +97,7 @@ func (u *unpacker) all(in *tar.Reader) error {
 			return err
 		}
 		if err := u.put(name, h, in); err != nil {
-			var file *fs.PathError
-			if errors.As(err, &file) {
+			if file, ok := errors.AsType[*fs.PathError](err); ok {
 				err = file.Err
 			}
 			return failure("write", path.Join(u.rootDir, name), err)

@@ -169,7 +169,7 @@ func studies() ([]study, error) {
 	}
 	if *sizes != "" {
 		size = nil
-		for _, text := range strings.Split(*sizes, ",") {
+		for text := range strings.SplitSeq(*sizes, ",") {
 			var s vital.Size
 			if err := s.Set(text); err != nil {
 				return nil, fmt.Errorf("-sizes: %w", err)
@@ -179,7 +179,7 @@ func studies() ([]study, error) {
 	}
 	if *loads != "" {
 		var same []float64
-		for _, text := range strings.Split(*loads, ",") {
+		for text := range strings.SplitSeq(*loads, ",") {
 			f, err := strconv.ParseFloat(text, 64)
 			if err != nil || f < 0 {
 				return nil, fmt.Errorf("-loads: %q is no rate", text)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -197,9 +198,7 @@ func TestMemoryIsCarriedBesideTheImages(t *testing.T) {
 				h, memory := c.dump(migration.Dead)
 				c.end(h)
 				less := copied{}
-				for pid, runs := range memory {
-					less[pid] = runs
-				}
+				maps.Copy(less, memory)
 				for pid, runs := range less {
 					less[pid] = slices.Delete(slices.Clone(runs), len(runs)/2, len(runs)/2+1)
 					break

@@ -62,7 +62,7 @@ func (g group) delegate() error {
 	if err != nil {
 		return errs.New(errs.Failed, "read a cgroup's controllers: %w", err)
 	}
-	for _, controller := range strings.Fields(string(have)) {
+	for controller := range strings.FieldsSeq(string(have)) {
 		if err := g.write("cgroup.subtree_control", "+"+controller); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (h *Host) Starve(pid int) (*Starved, error) {
 func (s *Starved) Feed() {
 	_ = s.group.write("memory.limit_in_bytes", "-1")
 	left, _ := os.ReadFile(filepath.Join(string(s.group), "cgroup.procs"))
-	for _, pid := range strings.Fields(string(left)) {
+	for pid := range strings.FieldsSeq(string(left)) {
 		_ = s.home.write("cgroup.procs", pid) // it may have ended
 	}
 	_ = os.Remove(string(s.group))

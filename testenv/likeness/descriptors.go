@@ -3,6 +3,7 @@ package likeness
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -61,9 +62,7 @@ func described(fd int, info string) Facts {
 			lines = append(lines, name+":"+ofHost.ReplaceAllString(value, ""))
 		}
 	}
-	for name, value := range values(strings.Join(lines, "")) {
-		facts[name] = value
-	}
+	maps.Copy(facts, values(strings.Join(lines, "")))
 	for what, command := range map[string]int{"pipe size": unix.F_GETPIPE_SZ, "signal": unix.F_GETSIG, "seals": unix.F_GET_SEALS} {
 		if n, err := unix.FcntlInt(uintptr(fd), command, 0); err == nil {
 			facts[what] = strconv.Itoa(n)

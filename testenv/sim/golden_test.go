@@ -42,7 +42,7 @@ func readTape(file string) (tape []uint16, v variety, err error) {
 		}
 		choices, v.services = strings.CutPrefix(choices, " "+servicesWord)
 		choices, v.cold = strings.CutPrefix(choices, " "+coldWord)
-		for _, word := range strings.Fields(choices) {
+		for word := range strings.FieldsSeq(choices) {
 			n, err := strconv.ParseUint(word, 10, 16)
 			if err != nil {
 				return nil, v, fmt.Errorf("%s: %w", file, err)

@@ -21,7 +21,7 @@ func module(t *testing.T, files map[string]string) []goPackage {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	t.Setenv(built.DirEnv, t.TempDir())
-	files["go.mod"] = "module drover\ngo 1.26\n"
+	files["go.mod"] = "module drover\ngo 1.27\n"
 	for name, text := range files {
 		write(t, name, text)
 	}

@@ -132,8 +132,7 @@ func execute(ctx context.Context, args []string) error {
 	cmd := h.Command(context.WithoutCancel(ctx), args[2:]...) // ctrl-C is the command's
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err = cmd.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		os.Exit(exit.ExitCode())
 	}
 	return err

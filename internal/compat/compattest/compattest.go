@@ -47,8 +47,7 @@ func describe(t reflect.Type, types map[reflect.Type]string) {
 		}
 		line := t.String()
 		types[t] = line
-		for i := range t.NumField() {
-			f := t.Field(i)
+		for f := range t.Fields() {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 			if _, newer := f.Tag.Lookup("since"); newer || !f.IsExported() || name == "-" {
 				continue

@@ -146,8 +146,10 @@ func TestACertificateThatNamesNobodyIsForNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert.ValidPrincipals = nil
-	if err := cert.SignCert(randReader{}, a.key.Signer); err != nil {
+	// SignCert refuses it. What is signed ends before the length of the signature.
+	cert.ValidPrincipals, cert.Signature = nil, nil
+	unsigned := cert.Marshal()
+	if cert.Signature, err = a.key.Signer.Sign(randReader{}, unsigned[:len(unsigned)-4]); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := CheckUser(cert, a.Trust()); errs.KindOf(err) != errs.Forbidden {

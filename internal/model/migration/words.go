@@ -2,6 +2,7 @@ package migration
 
 import (
 	"fmt"
+	"slices"
 
 	"drover/internal/errs"
 )
@@ -50,10 +51,8 @@ func (s FinalState) Resolve(op Operation) (FinalState, error) {
 	if s == "" && len(allowed) > 0 {
 		return allowed[0], nil
 	}
-	for _, a := range allowed {
-		if a == s {
-			return s, nil
-		}
+	if slices.Contains(allowed, s) {
+		return s, nil
 	}
 	if op == OpPreDump {
 		return "", errs.New(errs.Invalid, "final state %q makes no sense for a pre-dump: it is a look at a service that goes on running", s)

@@ -31,7 +31,7 @@ const (
 // of 7 days. The sign may also be × or *.
 func Parse(s string) (Rule, error) {
 	var rule Rule
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		part = strings.TrimSpace(part)
 		if part == "" && s == "" {
 			return nil, nil

@@ -16,7 +16,6 @@ import (
 	criurpc "github.com/checkpoint-restore/go-criu/v8/rpc"
 	"github.com/checkpoint-restore/go-criu/v8/stats"
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/proto"
 )
 
 // source moves a tree away. It is phaul's local side.
@@ -112,9 +111,9 @@ func (s *source) DumpCopyRestore(c *criu.Criu, cfg phaul.Config, last string) er
 	ignore := criurpc.CriuCgMode_IGNORE
 	nftables := criurpc.CriuNetworkLockMethod_NFTABLES
 	err = c.Dump(&criurpc.CriuOpts{
-		Pid: proto.Int32(cfg.Pid), ImagesDirFd: proto.Int32(int32(dir.Fd())), LogLevel: proto.Int32(4), LogFile: proto.String("log"),
-		TrackMem: proto.Bool(true), ParentImg: proto.String(last), Ps: &criurpc.CriuPageServerInfo{Fd: proto.Int32(int32(cfg.Memfd))},
-		TcpEstablished: proto.Bool(true), NetworkLock: &nftables, ManageCgroups: proto.Bool(true), ManageCgroupsMode: &ignore,
+		Pid: new(cfg.Pid), ImagesDirFd: new(int32(dir.Fd())), LogLevel: new(int32(4)), LogFile: new("log"),
+		TrackMem: new(true), ParentImg: new(last), Ps: &criurpc.CriuPageServerInfo{Fd: new(int32(cfg.Memfd))},
+		TcpEstablished: new(true), NetworkLock: &nftables, ManageCgroups: new(true), ManageCgroupsMode: &ignore,
 	}, s)
 	s.dumped = time.Now()
 	return err

@@ -12,7 +12,6 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/phaul"
 	criurpc "github.com/checkpoint-restore/go-criu/v8/rpc"
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/proto"
 )
 
 // None is an empty RPC argument or result.
@@ -88,8 +87,8 @@ func (t *Target) Restore(address string, at *int64) error {
 	}
 	ignore := criurpc.CriuCgMode_IGNORE
 	err = t.server.GetCriu().Restore(&criurpc.CriuOpts{
-		ImagesDirFd: proto.Int32(int32(dir.Fd())), LogLevel: proto.Int32(4), LogFile: proto.String("restore.log"),
-		TcpEstablished: proto.Bool(true), ManageCgroups: proto.Bool(true), ManageCgroupsMode: &ignore,
+		ImagesDirFd: new(int32(dir.Fd())), LogLevel: new(int32(4)), LogFile: new("restore.log"),
+		TcpEstablished: new(true), ManageCgroups: new(true), ManageCgroupsMode: &ignore,
 	}, nil)
 	*at = time.Now().UnixNano()
 	if err != nil {

@@ -30,7 +30,7 @@ func least(t *testing.T) (names []string) {
 	}
 	for line := range strings.Lines(string(text)) {
 		if set, ok := strings.CutPrefix(line, "CapabilityBoundingSet="); ok {
-			for _, name := range strings.Fields(set) {
+			for name := range strings.FieldsSeq(set) {
 				names = append(names, strings.ToLower(strings.TrimPrefix(name, "CAP_")))
 			}
 		}

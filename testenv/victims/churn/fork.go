@@ -38,7 +38,7 @@ func forkWriter(at, size, shared, turns uintptr, pause *unix.Timespec) int {
 	if pid != 0 {
 		return int(pid)
 	}
-	for i := uintptr(0); i < turns; i++ {
+	for i := range turns {
 		to := at + i*vital.PageSize*7%size
 		*(*byte)(*(*unsafe.Pointer)(unsafe.Pointer(&to))) = byte(i)
 		to = shared + i%64*vital.PageSize

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/model/workload"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
@@ -164,7 +163,7 @@ func (l List) Sync(ctx context.Context) error {
 		if err := ctx.Err(); err != nil || d.Number >= Root {
 			return err
 		}
-		if err := cmp.Or(d.Volume, &volumes.Volume{Volume: workload.Volume{Host: d.Host}}).Sync(); err != nil {
+		if err := cmp.Or(d.Volume, &volumes.Volume{Host: d.Host}).Sync(); err != nil {
 			return err
 		}
 	}

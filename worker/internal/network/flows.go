@@ -100,7 +100,7 @@ func FenceFlows(public netip.Addr) error {
 func addFlowsFence(c *nftables.Conn, t *nftables.Table, public netip.Addr) *nftables.Chain {
 	chain := c.AddChain(&nftables.Chain{
 		Table: t, Name: "forwarded", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPostrouting,
-		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+		Priority: new(*nftables.ChainPriorityNATSource + 1),
 	})
 	closing := slices.Concat(nft.IsTCP, nft.Not(nft.TCPFlagsAre(nft.FIN|nft.RST, 0)), nft.Drop)
 	c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: ofCRIU()})

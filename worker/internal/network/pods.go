@@ -25,7 +25,7 @@ func Redirect(name string, addr netip.Addr, ports []uint16, to uint16) (io.Close
 		return nil, err
 	}
 	chain := c.AddChain(&nftables.Chain{
-		Table: t, Name: "out", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10),
+		Table: t, Name: "out", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: new(*nftables.ChainPriorityNATDest - 10),
 	})
 	for _, port := range ports {
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(

@@ -51,7 +51,7 @@ func RestoreHome(ctx context.Context, nsPath string, address netip.Prefix, link 
 		return err
 	}
 	err = withHandle(func(h *netlink.Handle) error {
-		return h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}})
+		return h.LinkSetUp(&netlink.Device{Index: index})
 	})
 	if err != nil {
 		return errs.New(errs.Failed, "set the link to %s up: %w", address.Addr(), err)

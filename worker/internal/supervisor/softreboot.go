@@ -36,7 +36,7 @@ func UserspaceNow(ctx context.Context) (u Userspace, err error) {
 		return u, err
 	}
 	u.Began, _ = began.Value.Value().(uint64)
-	text, _ := c.GetManagerProperty("SoftRebootsCount") // such as "@u 1"; an older systemd has no such property
+	text, _ := c.GetManagerPropertyContext(ctx, "SoftRebootsCount") // such as "@u 1"; an older systemd has no such property
 	if n, err := strconv.ParseUint(strings.TrimPrefix(text, "@u "), 10, 32); err == nil {
 		u.Counted, u.SoftReboots = true, uint32(n)
 	}

@@ -56,7 +56,7 @@ func (s site) adviceOf(name string) (all []string) {
 			continue
 		}
 		set := []string{}
-		for _, flag := range strings.Fields(flags) {
+		for flag := range strings.FieldsSeq(flags) {
 			if slices.Contains(settable, flag) {
 				set = append(set, flag)
 			}

@@ -136,7 +136,7 @@ func (m Mounted) Replace(next *core.Pod) *Claim {
 // like returns an unbound claim with the original's name, for an empty volume like that of c.
 func like(c *Claim, state State, n Note) *Claim {
 	o := n.Original
-	next := &Claim{TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"}, Spec: *c.Spec.DeepCopy()}
+	next := &Claim{APIVersion: "v1", Kind: "PersistentVolumeClaim", Spec: *c.Spec.DeepCopy()}
 	next.Namespace, next.Name, next.Labels, next.Annotations = c.Namespace, o.Name, maps.Collect(maps.All(o.Labels)), maps.Collect(maps.All(o.Annotations))
 	next.Labels[Label], next.Annotations[noteName], next.Annotations[pods.ReservesNote] = string(state), pods.Text(n), o.Name
 	next.Spec.VolumeName, next.Spec.DataSource, next.Spec.DataSourceRef = "", nil, nil

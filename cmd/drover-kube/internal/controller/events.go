@@ -35,7 +35,7 @@ func (c *Controller) emit(ctx context.Context, to core.ObjectReference, kind, re
 	now := meta.Now()
 	to.APIVersion = "v1"
 	err := c.Kube.Create(ctx, kapi.In(to.Namespace, "events"), core.Event{
-		ObjectMeta:     meta.ObjectMeta{Name: fmt.Sprintf("%.200s.%x", to.Name, now.UnixNano())},
+		Name:           fmt.Sprintf("%.200s.%x", to.Name, now.UnixNano()),
 		InvolvedObject: to,
 		Type:           kind, Reason: reason, Message: message, Source: core.EventSource{Component: "drover"}, FirstTimestamp: now, LastTimestamp: now, Count: 1,
 	})

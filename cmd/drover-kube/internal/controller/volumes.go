@@ -27,7 +27,7 @@ func (c *Controller) copiedClaims(ctx context.Context, p *core.Pod) (all []claim
 		}
 		name := v.PersistentVolumeClaim.ClaimName
 		claim, err := c.findClaim(ctx, p.Namespace, name)
-		m := claims.Mounted{Name: v.Name, Claim: cmp.Or(claim, &claims.Claim{ObjectMeta: meta.ObjectMeta{Name: name}})}
+		m := claims.Mounted{Name: v.Name, Claim: cmp.Or(claim, &claims.Claim{Name: name})}
 		if err == nil && claims.IsCopied(p, v.Name, m.Claim) {
 			m.Volume, err = c.volumeOf(ctx, m.Claim.Spec.VolumeName, m.Claim.UID)
 			all = append(all, m)
@@ -195,7 +195,7 @@ func (h hop) fillClaims(ctx context.Context) error {
 				return err
 			}
 		}
-		other := claims.Claim{ObjectMeta: meta.ObjectMeta{Name: n.Original.Name}, Spec: c.Spec}
+		other := claims.Claim{Name: n.Original.Name, Spec: c.Spec}
 		if err := h.Kube.Try(ctx, kapi.In(c.Namespace, kapi.Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
 			h.event(ctx, h.Old, core.EventTypeNormal, "Waiting", "it waits until the policy drover-claims guards claim "+other.Name)
 			return errs.New(errs.Conflict, "the policy drover-claims does not guard claim %s: %v", other.Name, err)

@@ -2,7 +2,6 @@ package pods
 
 import (
 	core "k8s.io/api/core/v1"
-	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"drover/internal/model/workload"
 )
@@ -29,13 +28,11 @@ func NewAnchor(p *core.Pod) *core.Pod {
 		sc.Capabilities.Add = nil
 	}
 	return &core.Pod{
-		TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: meta.ObjectMeta{
-			Name:   derivedName(p.Name, "-anchor-"+string(p.UID[:5])),
-			Labels: map[string]string{RoleLabel: string(Anchor), LiveLabel: "false"},
-			Annotations: map[string]string{
-				anchorsNote: Key(p), workload.PodAnnotation: Text(workload.Replacement{Placeholders: map[string]workload.Probes{c.Name: {}}}),
-			},
+		APIVersion: "v1", Kind: "Pod",
+		Name:   derivedName(p.Name, "-anchor-"+string(p.UID[:5])),
+		Labels: map[string]string{RoleLabel: string(Anchor), LiveLabel: "false"},
+		Annotations: map[string]string{
+			anchorsNote: Key(p), workload.PodAnnotation: Text(workload.Replacement{Placeholders: map[string]workload.Probes{c.Name: {}}}),
 		},
 		Spec: core.PodSpec{
 			NodeName: p.Spec.NodeName, RuntimeClassName: new(RuntimeClass), AutomountServiceAccountToken: new(false), TerminationGracePeriodSeconds: new(int64(0)),

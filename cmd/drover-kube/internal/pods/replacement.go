@@ -23,7 +23,7 @@ import (
 // It has the pod's labels, so that Services, network policies and the scheduler treat it alike. But it has neither an owner
 // nor the label by which that selects it, and is not ready, until it runs.
 func Replacement(p *core.Pod, m Move, nodes Nodes) *core.Pod {
-	r := &core.Pod{TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "Pod"}, Spec: *p.Spec.DeepCopy()}
+	r := &core.Pod{APIVersion: "v1", Kind: "Pod", Spec: *p.Spec.DeepCopy()}
 	r.Namespace, r.GenerateName, r.Labels, r.Annotations = p.Namespace, p.GenerateName, maps.Collect(maps.All(p.Labels)), maps.Collect(maps.All(p.Annotations))
 	maps.DeleteFunc(r.Annotations, func(name, _ string) bool { return isAboutOnePod(name) })
 	delete(r.Labels, LeavesLabel)

@@ -1,7 +1,7 @@
 package definition
 
 import (
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"drover/configs"
 	"drover/internal/model/workload"

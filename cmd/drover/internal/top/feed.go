@@ -60,9 +60,8 @@ func (f *Feed) Overview(ctx context.Context, sets bool) (api.Overview, error) {
 
 func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
 	if f.cluster == nil {
-		var alone *client.NoLeaderError
 		c, err := client.Dial(ctx, f.Config)
-		if errors.As(err, &alone) {
+		if alone, ok := errors.AsType[*client.NoLeaderError](err); ok {
 			var text strings.Builder
 			render.ExplainLeaderless(alone.Status).WriteText(&text)
 			return reply{overview: overview.Leaderless(alone.Status, time.Now()), detail: text.String()}

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
-	"github.com/gdamore/tcell/v2"
+	"github.com/gdamore/tcell/v3"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
@@ -71,7 +72,7 @@ func (m *model) update(asked request, a reply) {
 func (m *model) press(e *tcell.EventKey) (quit bool) {
 	key, r := e.Key(), rune(0)
 	if key == tcell.KeyRune {
-		r = e.Rune()
+		r, _ = utf8.DecodeRuneInString(e.Str())
 	}
 	switch {
 	case key == tcell.KeyCtrlC, r == 'q' && !m.typing:
@@ -108,7 +109,7 @@ func (m *model) editFilter(key tcell.Key, r rune) {
 		m.typing = false
 	case key == tcell.KeyEscape:
 		m.typing, m.filter = false, ""
-	case key == tcell.KeyBackspace, key == tcell.KeyBackspace2:
+	case key == tcell.KeyBackspace:
 		m.filter = m.filter[:max(0, len(m.filter)-1)]
 	case r > ' ' && r < unicode.MaxASCII && len(m.filter) < 64: // the limits of a name
 		m.filter += string(unicode.ToLower(r))

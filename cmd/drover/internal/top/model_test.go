@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gdamore/tcell/v2"
+	"github.com/gdamore/tcell/v3"
 	"github.com/rivo/uniseg"
 
 	"drover/coordinator/api"
@@ -37,12 +37,12 @@ func TestTopFitsAnyTerminalWhateverIsTyped(t *testing.T) {
 	const awkward = "\x1b[2J日本語\tの\nテキスト "
 	var keys []*tcell.EventKey
 	for _, r := range "12467/jk9é" {
-		keys = append(keys, tcell.NewEventKey(tcell.KeyRune, r, 0))
+		keys = append(keys, tcell.NewEventKey(tcell.KeyRune, string(r), 0))
 	}
 	for _, k := range []tcell.Key{
 		tcell.KeyEnter, tcell.KeyEscape, tcell.KeyEnd, tcell.KeyHome, tcell.KeyPgDn, tcell.KeyLeft, tcell.KeyBackspace,
 	} {
-		keys = append(keys, tcell.NewEventKey(k, 0, 0))
+		keys = append(keys, tcell.NewEventKey(k, "", 0))
 	}
 	m, draw := &model{}, rand.New(rand.NewPCG(1, 1))
 	for range 1000 {
@@ -66,7 +66,7 @@ func TestTopFetchesMoreRowsAtTheEndOfAList(t *testing.T) {
 	for _, want := range []string{"row 200 of 301", "row 301 of 301"} {
 		m.overview = overviewOf(m.request().query)
 		m.render(80, 24)
-		m.press(tcell.NewEventKey(tcell.KeyEnd, 0, 0))
+		m.press(tcell.NewEventKey(tcell.KeyEnd, "", 0))
 		if lines := m.render(80, 24); !lines[22].selected || !strings.Contains(lines[23].text, want) {
 			t.Errorf("want %s: %+v", want, lines[22:])
 		}

@@ -9,7 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gdamore/tcell/v2"
+	"github.com/gdamore/tcell/v3"
+	"github.com/gdamore/tcell/v3/color"
 
 	"drover/coordinator/api"
 )
@@ -23,8 +24,7 @@ func Run(ctx context.Context, screen tcell.Screen, feed *Feed, first api.Overvie
 	defer work.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	events, answers := make(chan tcell.Event), make(chan reply, 1)
-	work.Go(func() { screen.ChannelEvents(events, ctx.Done()) })
+	answers := make(chan reply, 1)
 	tick := time.NewTicker(refresh)
 	defer tick.Stop()
 	asked, busy, due := m.request(), false, false
@@ -42,7 +42,7 @@ func Run(ctx context.Context, screen tcell.Screen, feed *Feed, first api.Overvie
 		case answer := <-answers:
 			busy = false
 			m.update(asked, answer)
-		case event := <-events:
+		case event := <-screen.EventQ():
 			switch event := event.(type) {
 			case nil, *tcell.EventError: // the terminal is gone
 				return
@@ -61,7 +61,7 @@ func draw(screen tcell.Screen, lines []screenLine) {
 	screen.Clear()
 	for y, line := range lines {
 		style := tcell.StyleDefault.Bold(line.bold).Reverse(line.selected)
-		colors := []tcell.Color{tcell.ColorDefault, tcell.ColorOlive, tcell.ColorMaroon}
+		colors := []color.Color{color.Default, color.Olive, color.Maroon}
 		screen.PutStrStyled(0, y, line.text, style.Foreground(colors[line.severity.Rank()]))
 	}
 	screen.Show()

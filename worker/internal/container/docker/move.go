@@ -16,7 +16,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/containerd"
 	"drover/worker/internal/container/criushim"
@@ -290,7 +289,7 @@ func (d manager) Displace(ctx context.Context, id, store string, _ criushim.Dir)
 		err = copyLogs(c.Log, filepath.Join(aside, container.StagedLog))
 	}
 	if err = errs.Except(err, os.ErrNotExist); err == nil {
-		err = (&volumes.Volume{Volume: workload.Volume{Host: aside, Shared: true}}).Sync()
+		err = (&volumes.Volume{Host: aside, Shared: true}).Sync()
 	}
 	if err != nil {
 		return aside, errs.New(errs.Failed, "set the files of container %.12s aside: %w", id, err)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"drover/internal/errs"
-	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
@@ -33,6 +32,6 @@ func (s *arrival) createEnded(ctx context.Context, r *records.Record, exported c
 
 // syncStore flushes the manager's directory, in which the layer is received.
 func (s *arrival) syncStore() error {
-	disk := volumes.Volume{Volume: workload.Volume{Host: s.Record.Place.Container.Store, Shared: true}}
+	disk := volumes.Volume{Host: s.Record.Place.Container.Store, Shared: true}
 	return disk.Sync()
 }

@@ -160,6 +160,6 @@ func (a arrival) Sync(ctx context.Context) (err error) {
 
 // flush writes the file system of a directory to its disk or its server.
 func flush(dir string) error {
-	v := volumes.Volume{Volume: workload.Volume{Host: dir, Shared: true}}
+	v := volumes.Volume{Host: dir, Shared: true}
 	return v.Sync()
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -310,10 +311,8 @@ func MayAdopt(h *resources.Host, root int, ps resources.Processes) error {
 		return errs.New(errs.Refused, "process %d (%s) is a kernel thread", root, ps[root].Comm).WithNext(findAnother)
 	}
 	self := os.Getpid()
-	for _, pid := range tree {
-		if pid == self {
-			return errs.New(errs.Refused, "process %d has drover's own worker below it", root).WithNext(findAnother)
-		}
+	if slices.Contains(tree, self) {
+		return errs.New(errs.Refused, "process %d has drover's own worker below it", root).WithNext(findAnother)
 	}
 	if own, err := isDrover(root); err != nil || own {
 		return errors.Join(err, errs.New(errs.Refused, "process %d is drover's own", root).WithNext(findAnother))
@@ -322,10 +321,8 @@ func MayAdopt(h *resources.Host, root int, ps resources.Processes) error {
 		if !other.Alive() || other.State == workload.Starting {
 			continue
 		}
-		for _, pid := range append(tree, ps.Ancestors(root)...) {
-			if pid == other.Pid {
-				return errs.New(errs.Conflict, "process %d belongs to service %s already", root, other.Spec.Name).WithNext("see `drover show %s`", other.Spec.Name)
-			}
+		if slices.Contains(append(tree, ps.Ancestors(root)...), other.Pid) {
+			return errs.New(errs.Conflict, "process %d belongs to service %s already", root, other.Spec.Name).WithNext("see `drover show %s`", other.Spec.Name)
 		}
 	}
 	return nil

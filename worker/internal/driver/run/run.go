@@ -76,7 +76,7 @@ func (d lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Rec
 		if err := h.UnpackImage(ctx, r, image); err != nil {
 			return err
 		}
-		root := volumes.Volume{Volume: workload.Volume{Host: r.Place.Root}}
+		root := volumes.Volume{Host: r.Place.Root}
 		if err := root.Sync(); err != nil { // a start after a power cut does not unpack it again
 			return err
 		}

@@ -144,7 +144,7 @@ func plain(t, host mounts.Table) (found []*mountinfo.Info) {
 // known converts a tmpfs's options from mountinfo into options that recreate it. ok is false if one is unknown.
 func known(shown string) (options string, ok bool) {
 	var all []string
-	for _, o := range strings.Split(shown, ",") {
+	for o := range strings.SplitSeq(shown, ",") {
 		switch key, value, _ := strings.Cut(o, "="); key {
 		case "", "rw", "seclabel":
 		case "size", "nr_inodes", "mode", "uid", "gid":

@@ -102,7 +102,7 @@ func unmount(at string) error {
 // set. A copy that is updated step by step may briefly need more space than it does before and after.
 func limits(options string, times int64, others bool) string {
 	var all []string
-	for _, o := range strings.Split(options, ",") {
+	for o := range strings.SplitSeq(options, ",") {
 		key, value, _ := strings.Cut(o, "=")
 		if key != "size" && key != "nr_inodes" {
 			if others && o != "" {

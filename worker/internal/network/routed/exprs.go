@@ -85,7 +85,7 @@ var (
 
 // addChain adds a base chain, or empties it, and returns a function that adds a rule to it.
 func addChain(c *nftables.Conn, t *nftables.Table, name string, kind nftables.ChainType, hook *nftables.ChainHook, priority int) func(...nft.Part) {
-	chain := c.AddChain(&nftables.Chain{Table: t, Name: name, Type: kind, Hooknum: hook, Priority: nftables.ChainPriorityRef(nftables.ChainPriority(priority))})
+	chain := c.AddChain(&nftables.Chain{Table: t, Name: name, Type: kind, Hooknum: hook, Priority: new(nftables.ChainPriority(priority))})
 	c.FlushChain(chain)
 	return func(parts ...nft.Part) {
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(parts...)})

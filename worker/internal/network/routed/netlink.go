@@ -51,7 +51,7 @@ func ourRoutes(h *netlink.Handle) ([]netlink.Route, error) {
 }
 
 func linkAt(index int) netlink.Link {
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
+	return &netlink.Device{Index: index}
 }
 
 func familyOf(a netip.Addr) int {

@@ -3,6 +3,7 @@ package sessiontest
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -241,9 +242,7 @@ func (c *Copy) Memory() map[image.Space]map[uint64][]byte {
 	out := map[image.Space]map[uint64][]byte{}
 	for s, pages := range c.memory {
 		out[s] = map[uint64][]byte{}
-		for a, p := range pages {
-			out[s][a] = p
-		}
+		maps.Copy(out[s], pages)
 	}
 	return out
 }

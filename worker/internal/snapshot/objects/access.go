@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"

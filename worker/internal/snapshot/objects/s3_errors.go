@@ -60,8 +60,7 @@ func (b *bucket) failed(what string, err error) error {
 // route names the server that a failed request was for, which at Amazon is not the endpoint, and the proxy if it had one.
 func (b *bucket) route(failed error) string {
 	to := b.client.EndpointURL()
-	var request *url.Error
-	if errors.As(failed, &request) {
+	if request, ok := errors.AsType[*url.Error](failed); ok {
 		if asked, err := url.Parse(request.URL); err == nil && asked.Host != "" {
 			to = &url.URL{Scheme: asked.Scheme, Host: asked.Host}
 		}

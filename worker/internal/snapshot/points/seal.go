@@ -289,8 +289,7 @@ func Reported(err error) error {
 
 // damageIn returns the damage that an error is due to, or "".
 func damageIn(err error) string {
-	var d atrest.Damage
-	if errors.As(err, &d) {
+	if d, ok := errors.AsType[atrest.Damage](err); ok {
 		return d.What
 	}
 	return workerapi.DamageIn(err)

@@ -14,7 +14,6 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
@@ -71,7 +70,7 @@ func (l *Asides) note(name string, v volumes.Volume) error {
 // Add lists dir as set aside. A driver has moved files of the named workload there; of is the directory that they came
 // from.
 func (l *Asides) Add(name, of, dir string) error {
-	return l.note(name, volumes.Volume{Volume: workload.Volume{Host: of}, SetAside: dir})
+	return l.note(name, volumes.Volume{Host: of, SetAside: dir})
 }
 
 // remove deletes every directory that was set aside from dir, which must be one of drover's own directories.

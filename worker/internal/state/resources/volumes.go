@@ -105,7 +105,7 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 func Awaited(files []string, c *volumes.Common) records.Place {
 	p := records.Place{CommonVolumes: c}
 	for _, file := range files {
-		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
+		p.Volumes = append(p.Volumes, volumes.Volume{Host: file, File: true})
 	}
 	return p
 }
