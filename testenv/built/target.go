@@ -50,13 +50,13 @@ func (t target) link(ctx context.Context, path, pkg string, verb ...string) erro
 	if err != nil {
 		return err
 	}
-	ldflags, cgo := "-w", "CGO_ENABLED=0"
+	ldflags, env := "-w", []string{"CGO_ENABLED=0"}
 	if t.detector {
 		static, err := race.LinkerFlags(path + ".c")
 		if err != nil {
 			return err
 		}
-		verb, ldflags, cgo = append(verb, race.Flags()...), "-w "+static, "CGO_ENABLED=1"
+		verb, ldflags, env = append(verb, race.Flags()...), "-w "+static, race.Env()
 	}
 	if kernel := os.Getenv(KernelEnv); kernel != "" {
 		if !kernelVersion.MatchString(kernel) {
@@ -65,7 +65,7 @@ func (t target) link(ctx context.Context, path, pkg string, verb ...string) erro
 		ldflags += " -X drover/internal/linux/oldkernel.assumed=" + kernel
 	}
 	cmd := exec.CommandContext(ctx, "go", append(verb, "-trimpath", "-ldflags", ldflags, "-o", path, pkg)...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo, "GOARCH="+t.arch)
+	cmd.Dir, cmd.Env = root, append(append(os.Environ(), env...), "GOARCH="+t.arch)
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said)
 	}

@@ -23,7 +23,7 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bo
 	cmd.Env = append(os.Environ(), "GOGC=400")
 	if withRace {
 		cmd.Args = append(append(cmd.Args, race.Flags()...), "-short") // the unit stage has drawn all inputs
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
+		cmd.Env = append(append(cmd.Env, race.Env()...), "GORACE=atexit_sleep_ms=0")
 	}
 	cmd.Args = append(cmd.Args, flags...)
 	for _, p := range packages {

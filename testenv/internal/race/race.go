@@ -9,8 +9,8 @@ import (
 	"drover/internal/errs"
 )
 
-// Flags returns the go command's flags for a build with the detector, which also needs CGO_ENABLED=1. Builds with the
-// same flags share their compiled packages.
+// Flags returns the go command's flags for a build with the detector, which also needs Env. Builds with the same flags
+// share their compiled packages.
 func Flags() []string {
 	return []string{
 		"-race",
@@ -22,6 +22,10 @@ func Flags() []string {
 		"-gcflags=github.com/cilium/ebpf/btf=-race=false",
 	}
 }
+
+// Env returns the go command's environment for a build with the detector. The packages that Flags exempts would allocate
+// through functions that do not tell the detector, which then takes the reuse of freed memory for a race.
+func Env() []string { return []string{"CGO_ENABLED=1", "GOEXPERIMENT=nosizespecializedmalloc"} }
 
 // Dir is the folder of a test host that gets the detector's reports, one file for each process.
 const Dir = "/var/log/races"
