@@ -204,18 +204,22 @@ func TestAUnitThatItsTargetLacksIsDisarmedForAServiceThatWasAdoptedByPid(t *test
 		t.Helper()
 		fixture.Check(t, os.WriteFile(s.Beta.Path(file), []byte(beatsUnit), 0o644))
 		on(t, s.Beta, "systemctl daemon-reload; systemctl -q enable beats")
-		skipsStart(t, s.Beta, "beats")
 	}
 	const uninstall = "systemctl -q disable beats; rm " + file + "; systemctl daemon-reload"
 
 	t.Log("it is installed during a move, which is rolled back")
-	failsProbation(t, s, "beats", s.Beta, func() { installs(); on(t, s.Beta, "kill -9 "+first) })
+	failsProbation(t, s, "beats", s.Beta, func() {
+		installs()
+		skipsStart(t, s.Beta, "beats")
+		on(t, s.Beta, "kill -9 "+first)
+	})
 	soon(t, s.Beta, "[ ! -e "+file+".d ]")
 	on(t, s.Beta, uninstall)
 
 	t.Log("and after a move; the next host's unit takes the service over")
 	s.Move(t, "beats", "beta")
 	installs()
+	skipsStart(t, s.Beta, "beats")
 	on(t, s.Beta, uninstall)
 	s.Move(t, "beats", "alpha")
 	soon(t, s.Alpha, "[ $(systemctl show -P MainPID beats) = "+first+" ]")
@@ -229,7 +233,12 @@ func TestAUnitThatItsTargetLacksIsDisarmedForAServiceThatWasAdoptedByPid(t *test
 	newestPoint(t, s, "beats")
 	powerOff(t, s.Alpha)
 	s.Do(t, "recover", "beats", "--off", "alpha", "--reason", "a test has switched it off")
+	recovered := serviceProcesses(t, s.Beta)
 	installs()
+	on(t, s.Beta, "systemctl start beats") // a unit that comes this early may take the service over, and is then active
+	if all := serviceProcesses(t, s.Beta); all != recovered || all == "" {
+		t.Fatalf("beta has the processes %q for %q", all, recovered)
+	}
 
 	t.Log("after a boot, the unit runs the only copy")
 	powerOn(t, s.Alpha)
