@@ -8,11 +8,11 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/moves"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -134,7 +134,7 @@ func TestATokenLetsOneMachineIn(t *testing.T) {
 			pool := link.NewPoolFor(link.AsJoiner(parsed), link.WithDial(c.net.From(name)))
 			defer pool.Close()
 			_, err := api.NewClient(pool.HTTP("c1:7201", "coordinator")).Join(t.Context(),
-				api.JoinRequest{Token: tok.Token, Name: name, Role: role, Address: name + ":7202", Key: key, Reads: compat.Format})
+				api.JoinRequest{Token: tok.Token, Name: name, Role: role, Address: name + ":7202", Key: key, Reads: protocol.Current})
 			return err
 		}
 		one, other := pki.Format(must(pki.NewKey())(t).PublicKey()), pki.Format(must(pki.NewKey())(t).PublicKey())

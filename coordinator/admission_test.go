@@ -8,10 +8,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/members"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -105,7 +105,7 @@ func TestAUsedTokenLetsNobodyInAgain(t *testing.T) {
 				pool := link.NewPoolFor(link.AsJoiner(by), link.WithDial(c.net.From("new")))
 				defer pool.Close()
 				_, err := api.NewClient(pool.HTTP("c1:7201", "coordinator")).
-					Join(t.Context(), api.JoinRequest{Token: by.Secret, Name: "new", Role: role, Address: "new:7201", Key: key, Reads: compat.Format})
+					Join(t.Context(), api.JoinRequest{Token: by.Secret, Name: "new", Role: role, Address: "new:7201", Key: key, Reads: protocol.Current})
 				return err
 			}
 			first := token()

@@ -22,12 +22,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
@@ -65,7 +65,7 @@ func inBubble(t *testing.T, coordinators int, f func(t *testing.T, c *cluster)) 
 
 func newCluster(t *testing.T, coordinators int) *cluster {
 	t.Helper()
-	return newClusterOf(t, coordinators, compat.Format)
+	return newClusterOf(t, coordinators, protocol.Current)
 }
 
 // newClusterOf makes a cluster whose first coordinator reads the record up to that format.
@@ -163,7 +163,7 @@ func (c *cluster) join(name string) {
 func (c *cluster) enter(name, role, address string) (*pki.Identity, api.JoinReply) {
 	c.t.Helper()
 	key := must(pki.NewKey())(c.t)
-	reply := must(c.ask(c.leader(), api.JoinRequest{Name: name, Role: role, Address: address, Key: pki.Format(key.PublicKey()), Reads: compat.Format}))(c.t)
+	reply := must(c.ask(c.leader(), api.JoinRequest{Name: name, Role: role, Address: address, Key: pki.Format(key.PublicKey()), Reads: protocol.Current}))(c.t)
 	return &pki.Identity{
 		Name: name, Role: role, Signer: key, Trust: must(pki.ParseTrust(reply.Authority))(c.t),
 		HostCert: must(pki.ParseCertificate(reply.HostCert))(c.t), UserCert: must(pki.ParseCertificate(reply.UserCert))(c.t),

@@ -16,11 +16,11 @@ import (
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -53,7 +53,7 @@ type Config struct {
 	// RecoveryKey, if not "", becomes the cluster's unless the record has one.
 	RecoveryKey recoverykey.Public
 
-	Reads     int                                                   // the newest format of the record that it reads; 0 is compat.Format; for tests
+	Reads     int                                                   // the newest format of the record that it reads; 0 is protocol.Current; for tests
 	Dial      link.DialFunc                                         // nil is TCP
 	Heartbeat time.Duration                                         // see consensus.Config
 	Workers   func(pool *link.Pool, h record.Host) workerapi.Worker // nil reaches the host over the pool; for tests
@@ -90,7 +90,7 @@ func New(cfg Config) (*Coordinator, error) {
 		cfg.Dial = link.DialTCP
 	}
 	if cfg.Reads == 0 {
-		cfg.Reads = compat.Format
+		cfg.Reads = protocol.Current
 	}
 	c := &Coordinator{cfg: cfg, node: &base.Node{
 		Name: cfg.Name, Log: cfg.Log.With("coordinator", cfg.Name), Dial: cfg.Dial,

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -23,7 +23,7 @@ func (c *cluster) withHosts(names ...string) {
 		c.addHost(name)
 	}
 	c.waitFor("the cluster is ready", func() bool {
-		return must(c.any().Cluster(c.t.Context()))(c.t).Format == compat.Format &&
+		return must(c.any().Cluster(c.t.Context()))(c.t).Format == protocol.Current &&
 			!slices.ContainsFunc(must(c.any().Hosts(c.t.Context()))(c.t), func(h api.Host) bool { return h.LastSeen.IsZero() })
 	})
 }

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"drover/coordinator/internal/fleet"
-	"drover/internal/compat"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -215,7 +215,7 @@ func (h *fakeWorker) facts() workerapi.HostFacts {
 		}
 	}
 	if !h.older {
-		f.Format = compat.Format
+		f.Format = protocol.Current
 	}
 	return f
 }

@@ -19,9 +19,9 @@ import (
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/record"
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/transfer/link"
@@ -60,7 +60,7 @@ func (*modelHost) Judge(context.Context, workerapi.Inventory) ([]workerapi.Findi
 func newModelHost(c *cluster, name string) *modelHost {
 	h := &modelHost{id: must(c.authority.NewIdentity(pki.Worker(name), 24*time.Hour))(c.t)}
 	h.hb.Facts = workerapi.HostFacts{
-		Name: name, Address: name + ":7202", Version: "dev", Format: compat.Format, Boot: "2b8c1d9a-6f0e-4c7b-9d3a-1f2e3" + name,
+		Name: name, Address: name + ":7202", Version: "dev", Format: protocol.Current, Boot: "2b8c1d9a-6f0e-4c7b-9d3a-1f2e3" + name,
 		CPUs: 16, MemoryTotal: 64 << 30, MemoryFree: 40 << 30, DiskFree: 1 << 40, Started: time.Now(),
 		CertificateUntil: h.id.Expires(), Trusts: h.id.Trust.Fingerprints(), SignedBy: c.authority.Fingerprint(),
 		Engine: engine.Features{Engine: "criu", Version: "4.2.1", Path: "/usr/sbin/criu", Kernel: "6.13.0", WPAsync: true},
@@ -120,7 +120,7 @@ func (f *manyHosts) plant() {
 	whole := f.leader().node.View()
 	for _, h := range f.hosts {
 		for _, change := range h.enrolment() {
-			must(0, whole.Apply(whole.Index, must(record.NewCommand("", time.Now(), "ada", compat.Format, change))(f.t)))(f.t)
+			must(0, whole.Apply(whole.Index, must(record.NewCommand("", time.Now(), "ada", protocol.Current, change))(f.t)))(f.t)
 		}
 		clear(whole.Tokens)
 	}

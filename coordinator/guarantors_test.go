@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/reason"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 )
 
@@ -128,7 +128,7 @@ func TestARecoveryOnAPersonsWordEndsThePromises(t *testing.T) {
 // keepRecoveryKeyApart gives the cluster a recovery key that none of its machines has.
 func (c *cluster) keepRecoveryKeyApart() {
 	c.t.Helper()
-	c.waitFor("the record has the present format", func() bool { return c.leader().node.Format() == compat.Format })
+	c.waitFor("the record has the present format", func() bool { return c.leader().node.Format() == protocol.Current })
 	req := api.RecoveryKeyRequest{Key: must(recoverykey.New())(c.t).Public(), Apart: true}
 	if err := api.CallsOf(c.any()).SetRecoveryKey(c.t.Context(), req); err != nil {
 		c.t.Fatal(err)

@@ -11,10 +11,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
@@ -110,13 +110,13 @@ func TestANewClusterLetsNoHostGoDownUnderUnmanagedServices(t *testing.T) {
 
 func TestAnUpgradedClusterOnlyNamesUnmanagedServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClusterOf(t, 1, compat.First)
+		c := newClusterOf(t, 1, 1)
 		defer c.close()
 		old := c.coordinators["c1"]
 		old.stop()
-		old.cfg.Reads = compat.Format
+		old.cfg.Reads = protocol.Current
 		c.start(old.cfg)
-		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Format() == compat.Format })
+		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Format() == protocol.Current })
 		c.withHosts("alpha", "beta")
 		c.startUnits("alpha", "db")
 		report := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)

@@ -79,10 +79,10 @@ type Features struct {
 	Version   string `json:"version"` // "4.2.1"
 	Path      string `json:"path,omitempty"`
 	Kernel    string `json:"kernel"`
-	SoftDirty bool   `json:"soft_dirty"`                     // PreDump works
-	WPAsync   bool   `json:"wp_async"`                       // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
-	DirtyBits bool   `json:"dirty_bits,omitempty" since:"9"` // track.NewSoftDirty works without an engine
-	LazyPages bool   `json:"lazy_pages"`                     // CRIU and userfaultfd support lazy dumps and restores
+	SoftDirty bool   `json:"soft_dirty"`           // PreDump works
+	WPAsync   bool   `json:"wp_async"`             // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
+	DirtyBits bool   `json:"dirty_bits,omitempty"` // track.NewSoftDirty works without an engine
+	LazyPages bool   `json:"lazy_pages"`           // CRIU and userfaultfd support lazy dumps and restores
 	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`
 	// Unfit explains why this host cannot dump or restore at all, or is "". It includes the engine's path and, if
@@ -149,13 +149,13 @@ type Options struct {
 	// ClosedTCP makes a dump ignore TCP connections: it locks no network and changes no socket, so clients notice
 	// nothing. The restore must set it too; listening sockets then listen again, and all connections are closed. It
 	// overrides TCPEstablished.
-	ClosedTCP bool `json:"closed_tcp,omitempty" since:"2,needed"`
+	ClosedTCP bool `json:"closed_tcp,omitempty"`
 	// QuietTCP says that the caller keeps packets from the tree's sockets during a dump, which then locks no network.
 	// Connections that the tree has not accepted yet are left out.
-	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
+	QuietTCP bool `json:"quiet_tcp,omitempty"`
 	// InSet makes a dump read nothing of the frozen tree until DumpRequest.AtFreeze has returned, so that the caller can
 	// wait there for other trees to freeze. It takes all unix connections without their other end, as for HostSockets.
-	InSet bool `json:"in_set,omitempty" since:"6,needed"`
+	InSet bool `json:"in_set,omitempty"`
 	// SetEnds are the addresses at which the members of the tree's set (the workloads that move together) listen. An entry
 	// with port 0 is an address that moves with a member. No connection at one of these is reset. Only the caller uses
 	// this field.
@@ -167,51 +167,51 @@ type Options struct {
 	SetPeers     []netip.Addr `json:"-"`
 	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds the leases by itself. The
 	// field exists to keep the request away from an engine of an older release, which would break them.
-	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`
+	WriteLeases bool `json:"write_leases,omitempty"`
 	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds
 	// them by itself. The field exists to keep the tree away from an engine of an older release, which would lose them.
-	IPCState bool `json:"message_queues_or_creators,omitempty" since:"9,needed"`
+	IPCState bool `json:"message_queues_or_creators,omitempty"`
 	// CarryConnections lets a lazy dump hide quiet TCP connections and epoll files from CRIU, and save them itself, which is
 	// much faster. Only an engine of this release or a later one restores such images.
-	CarryConnections bool `json:"carry_connections,omitempty" since:"9"`
+	CarryConnections bool `json:"carry_connections,omitempty"`
 	// CarryTasks does the same for plain threads and forks. In a restore it lets the engine create them itself.
-	CarryTasks bool `json:"carry_tasks,omitempty" since:"9"`
+	CarryTasks bool `json:"carry_tasks,omitempty"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
-	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
+	ShadowStack bool `json:"shadow_stack,omitempty"`
 	// Outlets are the tree's log sockets: its connections to services that every host has, such as the journal. A restore
 	// reconnects them on the new host.
-	Outlets []Outlet `json:"outlets,omitempty" since:"3,needed"`
+	Outlets []Outlet `json:"outlets,omitempty"`
 	// HostSockets are the paths of the host's services whose connections with the tree a dump takes without their other
 	// end. ResetConnections adds all other unix connections that were made through an address. The caller must take them
 	// out of the images (image.Cut).
-	HostSockets      []string `json:"host_sockets,omitempty" since:"6"`
-	ResetConnections bool     `json:"reset_connections,omitempty" since:"6"`
+	HostSockets      []string `json:"host_sockets,omitempty"`
+	ResetConnections bool     `json:"reset_connections,omitempty"`
 	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
 	// one from internal/linux/iouring.
-	NoRing bool `json:"no_ring,omitempty" since:"3"`
+	NoRing bool `json:"no_ring,omitempty"`
 	// Tuns is set if the tree may have /dev/net/tun open. The engine then dumps it from outside its network namespace.
-	Tuns bool `json:"tuns,omitempty" since:"4,needed"`
+	Tuns bool `json:"tuns,omitempty"`
 	// Service is set if a service manager has started the tree. Its images then also say whether it may make memory
 	// executable, and a restore gives it a session keyring of its own.
-	Service bool `json:"service,omitempty" since:"6"`
+	Service bool `json:"service,omitempty"`
 	// Seated is set if a service manager has made the tree's mount namespace, and perhaps other namespaces. The engine
 	// dumps the tree from inside them, so the images describe no mounts. A restore takes them from a placeholder process:
 	// see Seat.
-	Seated bool `json:"seated,omitempty" since:"6,needed"`
+	Seated bool `json:"seated,omitempty"`
 	// PidNS is set if the tree was restored into the pid and mount namespaces of a process passed as Init. The engine
 	// dumps the tree from inside them, so the images describe neither namespace.
-	PidNS bool `json:"pid_ns,omitempty" since:"6,needed"`
+	PidNS bool `json:"pid_ns,omitempty"`
 	// Segments are System V segments that the tree has in its host's IPC namespace. If there are any, a dump takes them
 	// and all others that are the tree's by then, and nothing else of that namespace. It fails if another process has one
 	// attached. A restore makes them in the engine's namespace, or with OwnIPC in a new one. They outlast a dead tree.
-	Segments []Segment `json:"segments,omitempty" since:"6,needed"`
-	OwnIPC   bool      `json:"own_ipc,omitempty" since:"6,needed"`
+	Segments []Segment `json:"segments,omitempty"`
+	OwnIPC   bool      `json:"own_ipc,omitempty"`
 	// JoinIPC and JoinUTS are the paths of namespaces that a restored tree joins, in place of getting new ones.
-	JoinIPC string `json:"join_ipc,omitempty" since:"8,needed"`
-	JoinUTS string `json:"join_uts,omitempty" since:"8,needed"`
+	JoinIPC string `json:"join_ipc,omitempty"`
+	JoinUTS string `json:"join_uts,omitempty"`
 	// HostFiles are the tree's files in the host's own /dev/shm or /tmp. The caller copies them, not the engine.
-	HostFiles []HostFile `json:"host_files,omitempty" since:"6,needed"`
+	HostFiles []HostFile `json:"host_files,omitempty"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
 	//
@@ -355,6 +355,6 @@ type Stats struct {
 	PagesParent  uint64        `json:"pages_parent,omitempty"` // skipped because the parent image has them
 	// CRIUTasks counts the threads, first ones included, that a held dump has left to CRIU. With Options.CarryTasks,
 	// CRIUReason tells a person why.
-	CRIUTasks  int    `json:"criu_tasks,omitempty" since:"9"`
-	CRIUReason string `json:"criu_reason,omitempty" since:"9"`
+	CRIUTasks  int    `json:"criu_tasks,omitempty"`
+	CRIUReason string `json:"criu_reason,omitempty"`
 }

@@ -6,7 +6,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/internal/compat"
+	"drover/internal/protocol"
 	"drover/internal/releases"
 	workerapi "drover/worker/api"
 )
@@ -35,7 +35,7 @@ func TestOlderMembersAreShownWithTheirRelease(t *testing.T) {
 		t.Errorf("hosts are shown as\n%s\n%s\n%s", &mixed, &same, &one)
 	}
 	var v render.Cluster
-	v.Coordinators = []api.CoordinatorState{{Name: "old", Healthy: true}, {Name: "new", Healthy: true, Reads: compat.Format}, {Name: "silent"}}
+	v.Coordinators = []api.CoordinatorState{{Name: "old", Healthy: true}, {Name: "new", Healthy: true, Reads: protocol.Current}, {Name: "silent"}}
 	if v.WriteText(&status); strings.Count(status.String(), ", runs ") != 1 || !strings.Contains(status.String(), "0.1.0") {
 		t.Errorf("coordinators are shown as\n%s", &status)
 	}

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	workerapi "drover/worker/api"
 )
 
@@ -43,10 +41,6 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		_, err := w.Write(p.Data)
 		return err
 	})
-	if errors.Is(refused, compat.ErrOlder) { // the coordinator is too old to support Pieces
-		opts.Pieces = false
-		return c.Logs(ctx, name, opts, w)
-	}
 	if err != nil {
 		return err
 	}

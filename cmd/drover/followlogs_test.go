@@ -8,7 +8,6 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
@@ -18,19 +17,11 @@ type teller struct {
 	api.Coordinator
 	says  string
 	all   bool
-	older bool
 	asked []workerapi.LogOptions
 }
 
 func (c *teller) Logs(_ context.Context, _ string, o workerapi.LogOptions, w io.Writer) error {
 	c.asked = append(c.asked, o)
-	switch {
-	case c.older && o.Pieces:
-		return errs.New(errs.Unavailable, "pieces is not known to %w", compat.ErrOlder)
-	case c.older:
-		_, err := io.WriteString(w, c.says)
-		return err
-	}
 	for at := o.From["stdout"]; at < int64(len(c.says)); at++ {
 		if err := workerapi.WritePiece(w, workerapi.Piece{Stream: "stdout", At: at, Data: []byte{c.says[at]}}); err != nil {
 			return err
@@ -62,13 +53,6 @@ func TestFollowedOutputGoesOnFromAnotherCoordinator(t *testing.T) {
 	}
 	if !strings.Contains(said, "lost the coordinator") || !strings.Contains(said, "it was recovered") {
 		t.Errorf("it is said that %q", said)
-	}
-}
-
-func TestFollowedOutputOfAnOlderCoordinatorIsCopiedAsItIs(t *testing.T) {
-	older := &teller{says: "one\n", older: true}
-	if out, _, err := followWeb(t, clusterOf(older, nil)); out != "one\n" || err != nil {
-		t.Errorf("got %q, %v", out, err)
 	}
 }
 

@@ -193,29 +193,29 @@ type Host struct {
 	State     string              `json:"state"` // "up", "silent" (no heartbeat for 5 s)
 	LastSeen  time.Time           `json:"last_seen,omitzero"`
 	Facts     workerapi.HostFacts `json:"facts"`
-	Labels    labels.Set          `json:"labels,omitempty" since:"3"`
+	Labels    labels.Set          `json:"labels,omitempty"`
 	// Reasons explain why the host is silent or accepts no new workloads.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
 	// DrainsNext is the number of waves until a maintenance drains the host; 1 is the next wave.
-	DrainsNext int `json:"drains_next,omitempty" since:"3"`
+	DrainsNext int `json:"drains_next,omitempty"`
 }
 
 // RemoveHostOptions say how a host is removed.
 type RemoveHostOptions struct {
 	// the caller declares the machine switched off or permanently disconnected
-	Off bool `json:"off,omitempty" since:"2,needed"`
+	Off bool `json:"off,omitempty"`
 }
 
 // HostRemoval is the result of RemoveHost.
 type HostRemoval struct {
 	Lost []string `json:"lost,omitempty"` // workloads last known to run there
 	// LastPoints lists the workloads that are lost or may be, and whose newest restore point may have gone with the host.
-	LastPoints []string `json:"last_points,omitempty" since:"5"`
+	LastPoints []string `json:"last_points,omitempty"`
 	// What the host has last reported to have on its disks: files that are set aside, the volumes that workloads have left,
 	// and restore points of these workloads. Nothing deletes them.
-	SetAside []workerapi.SetAside `json:"set_aside,omitempty" since:"10"`
-	OldData  []workerapi.OldData  `json:"old_data,omitempty" since:"10"`
-	Points   []string             `json:"points,omitempty" since:"10"`
+	SetAside []workerapi.SetAside `json:"set_aside,omitempty"`
+	OldData  []workerapi.OldData  `json:"old_data,omitempty"`
+	Points   []string             `json:"points,omitempty"`
 }
 
 // Workload combines a workload's record with its host's last report.
@@ -227,29 +227,29 @@ type Workload struct {
 	Migration migration.ID    `json:"migration,omitempty"` // the one under way
 	Created   time.Time       `json:"created"`
 	Status    workload.Status `json:"status"`
-	Labels    labels.Set      `json:"labels,omitempty" since:"3"`
+	Labels    labels.Set      `json:"labels,omitempty"`
 	// Copies lists the remains that other hosts recently reported. It is empty during a migration.
 	Copies []Copy `json:"copies,omitempty"`
 	// Protection is nil if no restore points are taken. Newest is nil if no host stores one. Recovery is nil if the
 	// workload was never recovered.
-	Protection *Protection  `json:"protection,omitempty" since:"2"`
-	Newest     *NewestPoint `json:"newest_point,omitempty" since:"2"`
-	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
+	Protection *Protection  `json:"protection,omitempty"`
+	Newest     *NewestPoint `json:"newest_point,omitempty"`
+	Recovery   *Recovery    `json:"recovery,omitempty"`
 	// Offsite is nil if the workload has no off-site target. Fetching is nil unless a point is being downloaded from it.
-	Offsite  *workerapi.OffsiteStatus `json:"offsite,omitempty" since:"5"`
-	Fetching *Fetching                `json:"fetching,omitempty" since:"5"`
+	Offsite  *workerapi.OffsiteStatus `json:"offsite,omitempty"`
+	Fetching *Fetching                `json:"fetching,omitempty"`
 	// Lease is nil unless the workload runs under one.
-	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
+	Lease *lease.Lease `json:"lease,omitempty"`
 	// Reasons say what the workload waits for, or what is wrong with it.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
-	Group   string          `json:"group,omitempty" since:"3"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
+	Group   string          `json:"group,omitempty"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.
-	Drained []string `json:"drained,omitempty" since:"3"`
+	Drained []string `json:"drained,omitempty"`
 	// Restarts counts the times that a new tree has followed an ended one. Status.Last says how the last one ended.
-	Restarts int `json:"restarts,omitempty" since:"4"`
+	Restarts int `json:"restarts,omitempty"`
 	// Losses are the doctor's warnings about state that the workload's restore points will not contain. They are set only
 	// in the reply to Protect.
-	Losses []workerapi.Finding `json:"losses,omitempty" since:"9"`
+	Losses []workerapi.Finding `json:"losses,omitempty"`
 }
 
 // Copy describes a workload's remains on a host other than its owner, usually a fenced tree.
@@ -258,7 +258,7 @@ type Copy struct {
 	State workload.State  `json:"state"`
 	Epoch migration.Epoch `json:"epoch"` // when it was left
 	// KeptUntil is when drover removes the frozen source of a move whose copy died on the target. It is zero for others.
-	KeptUntil time.Time `json:"kept_until,omitzero" since:"10"`
+	KeptUntil time.Time `json:"kept_until,omitzero"`
 }
 
 // RemoveOptions say what to remove of a workload.
@@ -273,16 +273,16 @@ type Removal struct {
 	// Unheard lists unreachable hosts that still have remains of the workload.
 	Unheard []string `json:"unheard,omitempty"`
 	// Rearmed lists the earlier hosts of an adopted service, which may start it again. Only release 0.2.0 rearms them.
-	Rearmed []string `json:"rearmed,omitempty" since:"3"`
+	Rearmed []string `json:"rearmed,omitempty"`
 	// Unit is the systemd unit of an adopted service that has run on other hosts. Those hosts cannot start the unit until
 	// Calls.Rearm allows it.
-	Unit string `json:"unit,omitempty" since:"4"`
+	Unit string `json:"unit,omitempty"`
 	// Address is the IP address of a released workload. Its host keeps the address until the next boot.
-	Address string `json:"address,omitempty" since:"4"`
+	Address string `json:"address,omitempty"`
 	// Roots lists the hosts that have kept the private root file system of one of the workload's former trees.
-	Roots []string `json:"roots,omitempty" since:"5"`
+	Roots []string `json:"roots,omitempty"`
 	// Points lists the hosts that are ordered to drop its restore points.
-	Points []string `json:"points,omitempty" since:"5"`
+	Points []string `json:"points,omitempty"`
 }
 
 // Directory is a directory on a host.
@@ -290,10 +290,10 @@ type Directory struct {
 	Host string `json:"host"`
 	Path string `json:"path"`
 	// Older says that the workload has run on another host since.
-	Older bool `json:"older,omitempty" since:"4"`
+	Older bool `json:"older,omitempty"`
 	// Outlived is true if these files were superseded: the workload continued from a restore point or from other files,
 	// so this directory may hold writes that the workload never got.
-	Outlived bool `json:"outlived,omitempty" since:"5"`
+	Outlived bool `json:"outlived,omitempty"`
 }
 
 // ContinueOptions say which tree of a workload is to run.
@@ -310,11 +310,11 @@ type RunRequest struct {
 	Spec workload.Spec `json:"spec"`
 	Host string        `json:"host"` // "" lets the coordinator place it (kind run only)
 	// Labels are set on the new workload.
-	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
-	Group  string     `json:"group,omitempty" since:"3,needed"`
+	Labels labels.Set `json:"labels,omitempty"`
+	Group  string     `json:"group,omitempty"`
 	// Fresh starts the workload even if a lost or removed workload with the same name has restore points, or files on
 	// another host.
-	Fresh bool `json:"fresh,omitempty" since:"4"`
+	Fresh bool `json:"fresh,omitempty"`
 }
 
 // MigrateRequest asks for one migration.
@@ -323,7 +323,7 @@ type MigrateRequest struct {
 	To       string                `json:"to"` // a host, or "anywhere"
 	Options  workerapi.MoveOptions `json:"options"`
 	Plan     string                `json:"plan,omitempty"`
-	Set      *SetRequest           `json:"set,omitempty" since:"6,needed"`
+	Set      *SetRequest           `json:"set,omitempty"`
 }
 
 // Migration combines a migration's record with the leader's view of its progress.
@@ -347,14 +347,14 @@ type Migration struct {
 	Filling     *workerapi.Filling    `json:"filling,omitempty"`  // progress of the filler; nil once it is done
 	Findings    []workerapi.Finding   `json:"findings,omitempty"` // the doctor's findings, except plain GO
 	// Reasons lists what it waits for, followed by the cause of an Abort or Reclaim.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
-	Copied  Copied          `json:"copied,omitzero" since:"3"` // until the freeze
+	Reasons []reason.Reason `json:"reasons,omitempty"`
+	Copied  Copied          `json:"copied,omitzero"` // until the freeze
 	// With are the migrations of the other members of its set, which get the same verdict.
-	With []migration.ID `json:"with,omitempty" since:"6"`
+	With []migration.ID `json:"with,omitempty"`
 	// Pause says where the time of Blackout went.
-	Pause Pause `json:"pause,omitzero" since:"9"`
+	Pause Pause `json:"pause,omitzero"`
 	// Crash says how the service has died on the target during probation, if it stays there all the same.
-	Crash reason.Reason `json:"crash,omitzero" since:"10"`
+	Crash reason.Reason `json:"crash,omitzero"`
 }
 
 // DryRun is the state of a dry run. Forecast is set when it has ended.
@@ -413,9 +413,9 @@ type DoctorReport struct {
 	Verdict  string              `json:"verdict"` // the worst of the findings
 	Findings []workerapi.Finding `json:"findings"`
 	// Cold says that the findings are those of a cold move.
-	Cold bool `json:"cold,omitempty" since:"7"`
+	Cold bool `json:"cold,omitempty"`
 	// Volumes has, for the workload and each other member of its set, the paths of its named and detected volumes.
-	Volumes map[string][]string `json:"volumes,omitempty" since:"9"`
+	Volumes map[string][]string `json:"volumes,omitempty"`
 }
 
 // Shown returns the verdict to display, like workerapi.Finding.Shown.

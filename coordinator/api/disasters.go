@@ -17,7 +17,7 @@ type RecoveryKeyRequest struct {
 	Key     recoverykey.Public `json:"key"`
 	Replace bool               `json:"replace,omitempty"` // else it is refused if the cluster has another
 	// Apart says that the secret half is kept outside the cluster's machines.
-	Apart bool `json:"apart,omitempty" since:"10"`
+	Apart bool `json:"apart,omitempty"`
 }
 
 // Bounds of a BackupSchedule.

@@ -30,9 +30,9 @@ type Answer struct {
 	NeverRan   bool              `json:"never_ran,omitempty"`
 	Error      string            `json:"error,omitempty"` // at most MaxAnswerError bytes
 	// HoldBroken is the source's workerapi.SessionState.HoldBroken.
-	HoldBroken time.Time `json:"hold_broken,omitzero" since:"10"`
+	HoldBroken time.Time `json:"hold_broken,omitzero"`
 	// Unchanged is workerapi.SessionState.Unchanged.
-	Unchanged bool `json:"unchanged,omitempty" since:"10"`
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // Take copies a session's state into the answer. It keeps an earlier error.

@@ -127,7 +127,7 @@ type StopReport struct {
 	// Uncordoned are the hosts that may be given workloads at any moment.
 	Uncordoned []string `json:"uncordoned,omitempty"`
 	// Staying are the workloads that go down with the hosts and come back with them, as their fallback says.
-	Staying []string `json:"staying,omitempty" since:"7"`
+	Staying []string `json:"staying,omitempty"`
 	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
-	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
+	Unmanaged []Unmanaged `json:"unmanaged,omitempty"`
 }

@@ -83,9 +83,9 @@ type Health struct {
 	// Partial is set if problems may be missing: there is no leader, or some hosts have not reported to a new one yet.
 	Partial bool `json:"partial,omitempty"`
 	// Offsite is nil if no running workload is to have off-site points.
-	Offsite *OffsiteHealth `json:"offsite,omitempty" since:"5"`
+	Offsite *OffsiteHealth `json:"offsite,omitempty"`
 	// SetAside is nil if no host has files set aside. They are no problem, but nothing deletes them.
-	SetAside *SetAsideHealth `json:"set_aside,omitempty" since:"10"`
+	SetAside *SetAsideHealth `json:"set_aside,omitempty"`
 }
 
 // SetAsideHealth adds up the files that hosts have set aside.

@@ -47,10 +47,10 @@ type MaintenanceSpec struct {
 	MaxParallel int                   `json:"max_parallel,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
 	// RestartStale restarts, at the end, the workloads on these hosts that map replaced files.
-	RestartStale bool `json:"restart_stale,omitempty" since:"7,needed"`
+	RestartStale bool `json:"restart_stale,omitempty"`
 	// CutAfter is how long connections may pass through a drained host before they are reset. If it is nil, the
 	// maintenance waits until they have closed.
-	CutAfter *time.Duration `json:"cut_after_ns,omitempty" since:"8,needed"`
+	CutAfter *time.Duration `json:"cut_after_ns,omitempty"`
 }
 
 // Check validates the spec. The record checks the hosts.
@@ -99,19 +99,19 @@ type Maintenance struct {
 	Hosts   []MaintainedHost `json:"hosts"`
 	// Stale lists the workloads that still map replaced files. It is nil until all hosts are done. The value is replaced,
 	// never modified in place.
-	Stale *Staleness `json:"stale,omitempty" since:"7"`
+	Stale *Staleness `json:"stale,omitempty"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
 	// Moves lists the moves that the maintenance made. It is set once the maintenance has ended or failed, and is derived
 	// from the recorded migrations.
-	Moves []MaintenanceMove `json:"moves,omitempty" since:"7"`
+	Moves []MaintenanceMove `json:"moves,omitempty"`
 	// Forecast is the result of a dry run.
-	Forecast *MaintenanceForecast `json:"forecast,omitempty" since:"7"`
+	Forecast *MaintenanceForecast `json:"forecast,omitempty"`
 	// Warnings are the warnings about the moves of the maintenance's plans.
-	Warnings []Warning `json:"warnings,omitempty" since:"6"`
+	Warnings []Warning `json:"warnings,omitempty"`
 	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
 	// Only Maintain returns it.
-	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
+	Unmanaged []Unmanaged `json:"unmanaged,omitempty"`
 }
 
 // WayStays means that a workload is not moved and goes down with its host. In contrast, a workload with WayNone stops a
@@ -191,7 +191,7 @@ type MaintainedHost struct {
 	Took    time.Duration          `json:"took_ns,omitempty"` // from the order until it was back
 	Why     reason.Reason          `json:"why,omitzero"`      // why the host failed or was skipped
 	// Unmanaged names the services outside drover's control that ran on the host when the command was ordered.
-	Unmanaged string `json:"unmanaged,omitempty" since:"7"`
+	Unmanaged string `json:"unmanaged,omitempty"`
 }
 
 // Steering is an operator's instruction to a maintenance.

@@ -25,13 +25,13 @@ type ClusterStatus struct {
 	// when no other call can report them.
 	UnderWay []UnderWay `json:"under_way,omitempty"`
 	// Reasons lists what blocks decisions, new features or a key rotation.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
 	// PlanLimit is how many moves may copy or cut over before plans wait; 0 is no limit.
-	PlanLimit int `json:"plan_limit,omitempty" since:"3"`
+	PlanLimit int `json:"plan_limit,omitempty"`
 	// RecoveryKey is the public half of the cluster's recovery key. Backups is nil without a schedule. Only the leader
 	// sets them.
-	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
-	Backups     *Backups           `json:"backups,omitempty" since:"5"`
+	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty"`
+	Backups     *Backups           `json:"backups,omitempty"`
 }
 
 // Steps of a key rotation.
@@ -78,18 +78,18 @@ type CoordinatorState struct {
 	// Reads is the newest format of the record that it reads; 0 is that of the first release.
 	Reads int `json:"reads,omitempty"`
 	// Boot is its machine's boot id. Rebooting a host with the same id also takes this coordinator down.
-	Boot string `json:"boot,omitempty" since:"3"`
+	Boot string `json:"boot,omitempty"`
 	// Witness says that it votes, but never leads.
-	Witness bool `json:"witness,omitempty" since:"3"`
+	Witness bool `json:"witness,omitempty"`
 	// Joining says that it has no vote yet.
-	Joining bool `json:"joining,omitempty" since:"4"`
+	Joining bool `json:"joining,omitempty"`
 	// LogTerm and LogIndex are those of the last entry in its log.
-	LogTerm  uint64 `json:"log_term,omitempty" since:"4"`
-	LogIndex uint64 `json:"log_index,omitempty" since:"4"`
+	LogTerm  uint64 `json:"log_term,omitempty"`
+	LogIndex uint64 `json:"log_index,omitempty"`
 	// FullDisk is its state directory if the disk of that is full, and otherwise "".
-	FullDisk string `json:"full_disk,omitempty" since:"10"`
+	FullDisk string `json:"full_disk,omitempty"`
 	// Reasons say what is wrong with it.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"3"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
 }
 
 // Token lets one machine join once.
@@ -105,7 +105,7 @@ type Operator struct {
 	Key  string `json:"key"`  // authorized_keys form
 	Role string `json:"role"` // "viewer", "mover", "operator", "admin"
 	// Logs lets a viewer or a mover read the output of services, as operators and admins always may.
-	Logs bool `json:"logs,omitempty" since:"10"`
+	Logs bool `json:"logs,omitempty"`
 }
 
 // Heartbeat is the report that a worker sends about once a second.
@@ -128,20 +128,20 @@ type HeartbeatReply struct {
 	Forget []string `json:"forget,omitempty"`
 	// Outdated lists workloads that the host reports as running but that another host now owns, with their current
 	// epochs.
-	Outdated map[string]migration.Epoch `json:"outdated,omitempty" since:"2"`
+	Outdated map[string]migration.Epoch `json:"outdated,omitempty"`
 	// Leases are the workloads whose leases the host is to ask for.
-	Leases []string `json:"leases,omitempty" since:"3"`
+	Leases []string `json:"leases,omitempty"`
 	// Succeeded has the epochs of the workloads of which the host stores only points of earlier epochs. It is to renew no
 	// lease of those.
-	Succeeded map[string]migration.Epoch `json:"succeeded,omitempty" since:"10"`
+	Succeeded map[string]migration.Epoch `json:"succeeded,omitempty"`
 	// Pulses is set if the leader accepts pulses.
-	Pulses bool `json:"pulses,omitempty" since:"3"`
+	Pulses bool `json:"pulses,omitempty"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
-	Coordinators []string `json:"coordinators,omitempty" since:"4"`
+	Coordinators []string `json:"coordinators,omitempty"`
 	// Routes holds the changes to the cluster's networks that the host does not have yet, or is nil.
-	Routes *routes.Update `json:"routes,omitempty" since:"8"`
+	Routes *routes.Update `json:"routes,omitempty"`
 	// Cordoned tells a host that it takes no new connections for workloads that are elsewhere.
-	Cordoned bool `json:"cordoned,omitempty" since:"8"`
+	Cordoned bool `json:"cordoned,omitempty"`
 }
 
 // VerdictReply is a migration's recorded state.
@@ -166,7 +166,7 @@ type JoinRequest struct {
 	Address string `json:"address"` // host:port at which the others reach it
 	Key     string `json:"key"`     // its public key, authorized_keys form
 	// Reads is the newest format of the record that the machine reads; 0 is that of the first release.
-	Reads int `json:"reads,omitempty" since:"2"`
+	Reads int `json:"reads,omitempty"`
 }
 
 // JoinReply holds a new member's credentials and the coordinators' addresses.

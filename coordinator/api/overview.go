@@ -29,11 +29,11 @@ type OverviewQuery struct {
 	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
 	// Ends adds to Overview.Audit the events that no user requested: ends and restarts of trees, and automatic
 	// recoveries.
-	Ends bool `json:"ends,omitempty" since:"8"`
+	Ends bool `json:"ends,omitempty"`
 	// Sets asks for one row for the members of a set on a host, and one for their moves. Such rows have Members.
-	Sets bool `json:"sets,omitempty" since:"9"`
+	Sets bool `json:"sets,omitempty"`
 	// About keeps the workloads and moves of one workload or set, and asks for Overview.Details.
-	About Subject `json:"about,omitzero" since:"9"`
+	About Subject `json:"about,omitzero"`
 }
 
 // Check validates the query.
@@ -59,7 +59,7 @@ type Overview struct {
 	Audit []AuditEntry `json:"audit,omitempty"` // what people did, newest first
 	// Matched counts all rows that match the query. The lists may hold fewer.
 	Matched RowCounts `json:"matched"`
-	Details *Details  `json:"details,omitempty" since:"9"` // see OverviewQuery.About
+	Details *Details  `json:"details,omitempty"` // see OverviewQuery.About
 }
 
 // RowCounts has a number for each list of an overview.
@@ -98,7 +98,7 @@ type HostRow struct {
 	Workloads   int             `json:"workloads"`     // that have not ended
 	In          int             `json:"in,omitempty"`  // moves under way to it
 	Out         int             `json:"out,omitempty"` // and from it
-	Booted      time.Time       `json:"booted,omitzero" since:"8"`
+	Booted      time.Time       `json:"booted,omitzero"`
 	Reasons     []reason.Reason `json:"reasons,omitempty"`
 }
 
@@ -117,24 +117,24 @@ type WorkloadRow struct {
 	Recovered  time.Time       `json:"recovered,omitzero"` // when it was last brought back from a point
 	Reasons    []reason.Reason `json:"reasons,omitempty"`
 	// End and Last are copied from Workload.Status.
-	End      *workload.End `json:"end,omitempty" since:"4"`
-	Last     *workload.End `json:"last,omitempty" since:"4"`
-	Restarts int           `json:"restarts,omitempty" since:"4"`
+	End      *workload.End `json:"end,omitempty"`
+	Last     *workload.End `json:"last,omitempty"`
+	Restarts int           `json:"restarts,omitempty"`
 	// Offsite is the instant of its newest off-site point.
-	Offsite time.Time `json:"offsite,omitzero" since:"5"`
+	Offsite time.Time `json:"offsite,omitzero"`
 	// Stale says that it maps files which its host has replaced.
-	Stale bool `json:"stale,omitempty" since:"7"`
+	Stale bool `json:"stale,omitempty"`
 	// CPU is copied from Workload.Status, and Verified from Workload.Newest.
-	CPU      int       `json:"cpu_percent,omitempty" since:"8"`
-	Verified time.Time `json:"verified,omitzero" since:"8"`
+	CPU      int       `json:"cpu_percent,omitempty"`
+	Verified time.Time `json:"verified,omitzero"`
 	// Set is the value of its SetLabel. Members is set if the row stands for the set, whose State may also be "mixed".
-	Set     string   `json:"set,omitempty" since:"9"`
-	Members []string `json:"members,omitempty" since:"9"`
+	Set     string   `json:"set,omitempty"`
+	Members []string `json:"members,omitempty"`
 	// Adopted names its unit, container or process. Project and Jobs are copied from Workload.Status, Address from its spec.
-	Adopted string   `json:"adopted,omitempty" since:"9"`
-	Project string   `json:"project,omitempty" since:"9"`
-	Jobs    []string `json:"jobs,omitempty" since:"9"`
-	Address string   `json:"address,omitempty" since:"9"`
+	Adopted string   `json:"adopted,omitempty"`
+	Project string   `json:"project,omitempty"`
+	Jobs    []string `json:"jobs,omitempty"`
+	Address string   `json:"address,omitempty"`
 }
 
 // MoveRow summarises a Migration.
@@ -157,8 +157,8 @@ type MoveRow struct {
 	TimeLeft time.Duration   `json:"time_left_ns,omitempty"`
 	Reasons  []reason.Reason `json:"reasons,omitempty"`
 	// Set is the workload's present set. Members is set if the row stands for the moves of several workloads.
-	Set     string   `json:"set,omitempty" since:"9"`
-	Members []string `json:"members,omitempty" since:"9"`
+	Set     string   `json:"set,omitempty"`
+	Members []string `json:"members,omitempty"`
 }
 
 // PlanRow summarises a Plan or a Maintenance. The items of a maintenance are its hosts.
@@ -190,5 +190,5 @@ type AuditEntry struct {
 	What  string    `json:"what"`
 	On    string    `json:"on,omitempty"`
 	// End is set if the entry is the first to tell how a tree of the workload has ended.
-	End *workload.End `json:"end,omitempty" since:"8"`
+	End *workload.End `json:"end,omitempty"`
 }

@@ -26,14 +26,14 @@ type PlanSpec struct {
 	DrainOptions workerapi.MoveOptions `json:"drain_options,omitzero"`
 	// Drill is set on plans that move nothing, and drill at each tick of Cron. Their items are the last drill's
 	// results.
-	Drill *DrillRequest `json:"drill,omitempty" since:"2,needed"`
+	Drill *DrillRequest `json:"drill,omitempty"`
 	// DrainAlso are further hosts that a drain empties.
-	DrainAlso []string `json:"drain_also,omitempty" since:"3,needed"`
+	DrainAlso []string `json:"drain_also,omitempty"`
 	// ByLinks runs as many moves at once as it takes to keep the links busy. It replaces Parallel, PerSource and
 	// PerTarget.
-	ByLinks bool `json:"by_links,omitempty" since:"3"`
+	ByLinks bool `json:"by_links,omitempty"`
 	// DrainTo, if not empty, restricts a drain's targets to these hosts.
-	DrainTo []string `json:"drain_to,omitempty" since:"7,needed"`
+	DrainTo []string `json:"drain_to,omitempty"`
 }
 
 // Drained returns the hosts that the plan empties.
@@ -74,11 +74,11 @@ type Plan struct {
 	Ended   time.Time    `json:"ended,omitzero"`
 	NextRun time.Time    `json:"next_run,omitzero"`
 	Items   []PlanResult `json:"items"`
-	Paused  time.Time    `json:"paused,omitzero" since:"2"` // when it was paused; zero if it is not, or if an older release did it
+	Paused  time.Time    `json:"paused,omitzero"` // when it was paused; zero if it is not, or if an older release did it
 	// Reasons explain why it starts no move. They are not recorded.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
 	// Warnings are the doctor's warnings about the plan's moves. They are recorded with the migrations.
-	Warnings []Warning `json:"warnings,omitempty" since:"6"`
+	Warnings []Warning `json:"warnings,omitempty"`
 }
 
 // PlanResult is the status of one item.
@@ -89,7 +89,7 @@ type PlanResult struct {
 	Migration migration.ID `json:"migration,omitempty"`
 	Reason    string       `json:"reason,omitempty"`
 	// Reasons explain why it waits or was not done. The record stores their text only in Reason.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Reasons []reason.Reason `json:"reasons,omitempty"`
 }
 
 // LeaveClientsLabel with the value "yes" lets every drain take a workload whose clients use its host's address.
@@ -104,8 +104,8 @@ type DrainRequest struct {
 	At          time.Time             `json:"at,omitzero"`
 	Cron        string                `json:"cron,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
-	Also        []string              `json:"also,omitempty" since:"3,needed"` // further hosts
-	To          []string              `json:"to,omitempty" since:"7,needed"`   // see PlanSpec.DrainTo
+	Also        []string              `json:"also,omitempty"` // further hosts
+	To          []string              `json:"to,omitempty"`   // see PlanSpec.DrainTo
 }
 
 // Hosts returns the hosts that are to be emptied, by name.
@@ -119,10 +119,10 @@ type DrainReport struct {
 	Plan  string       `json:"plan,omitempty"`
 	Items []PlanResult `json:"items"` // state "waiting" with a target in To, or "skipped" with the reason it cannot move
 	// Reasons explain why the host's workloads are unknown, and what else would stay there.
-	Reasons  []reason.Reason `json:"reasons,omitempty" since:"2"`
-	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
-	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move
-	Warnings []Warning       `json:"warnings,omitempty" since:"6"` // the doctor's, in a dry run
+	Reasons  []reason.Reason `json:"reasons,omitempty"`
+	Also     []string        `json:"also,omitempty"`     // further hosts
+	Forecast *PlanForecast   `json:"forecast,omitempty"` // nil if nothing would move
+	Warnings []Warning       `json:"warnings,omitempty"` // the doctor's, in a dry run
 	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
-	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
+	Unmanaged []Unmanaged `json:"unmanaged,omitempty"`
 }

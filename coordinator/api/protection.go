@@ -28,18 +28,18 @@ type Protection struct {
 	// Copies is the number of hosts that store each point, from 1 to MaxCopies.
 	Copies int `json:"copies"`
 	// With lists workloads on the same host that share this protection and get their points at the same instants.
-	With []string `json:"with,omitempty" since:"2"`
+	With []string `json:"with,omitempty"`
 	// HoldOutput delays the workload's outgoing packets until all its point hosts have a restore point that covers
 	// them.
-	HoldOutput bool `json:"hold_output,omitempty" since:"3,needed"`
+	HoldOutput bool `json:"hold_output,omitempty"`
 	// Lease is how long the workload may run without contact to the coordinators. A workload with a lease is recovered
 	// automatically.
-	Lease time.Duration `json:"lease_ns,omitempty" since:"3,needed"`
+	Lease time.Duration `json:"lease_ns,omitempty"`
 	// OrFilesOnly lets an automatic recovery start the workload afresh on a point's files, if its processes cannot be
 	// restored.
-	OrFilesOnly bool `json:"or_files_only,omitempty" since:"5,needed"`
+	OrFilesOnly bool `json:"or_files_only,omitempty"`
 	// Offsite is where the points are also copied to, or nil.
-	Offsite *workerapi.Offsite `json:"offsite,omitempty" since:"5,needed"`
+	Offsite *workerapi.Offsite `json:"offsite,omitempty"`
 	// Since is when the workload was first protected. Requests leave it unset.
 	Since   time.Time `json:"since,omitzero"`
 	Probing           // the probes for drills
@@ -114,9 +114,9 @@ type NewestPoint struct {
 	Epoch migration.Epoch `json:"epoch"`
 	Hosts []string        `json:"hosts"` // that have it
 	// Number is workerapi.Point.Number.
-	Number uint64 `json:"number,omitempty" since:"5"`
+	Number uint64 `json:"number,omitempty"`
 	// Verified is when a host last verified one of the workload's points completely.
-	Verified time.Time `json:"verified,omitzero" since:"8"`
+	Verified time.Time `json:"verified,omitzero"`
 }
 
 // Point is a restore point and the host that keeps it.
@@ -125,7 +125,7 @@ type Point struct {
 	Host string `json:"host"`
 	// Offsite is the off-site target at which the point lies, or "" for a point on a host. For an off-site point, Host is
 	// the host that listed it, or "".
-	Offsite string `json:"offsite,omitempty" since:"5"`
+	Offsite string `json:"offsite,omitempty"`
 	// Earlier is Recovery.Earlier. It is set only in a point that was chosen for a recovery.
 	Earlier time.Time `json:"-"`
 }
@@ -135,8 +135,8 @@ type PointList struct {
 	Points []Point `json:"points"` // by workload, the newest first
 	// Offsite lists all off-site points if one workload was requested, and otherwise the newest of each workload.
 	// OffsiteError says why the requested workload's off-site points could not be listed.
-	Offsite      []Point `json:"offsite,omitempty" since:"5"`
-	OffsiteError string  `json:"offsite_error,omitempty" since:"5"`
+	Offsite      []Point `json:"offsite,omitempty"`
+	OffsiteError string  `json:"offsite_error,omitempty"`
 	// Unheard lists hosts that are believed to store points but did not answer.
 	Unheard []string `json:"unheard,omitempty"`
 }
@@ -152,9 +152,9 @@ type RecoverOptions struct {
 	Off    string `json:"off,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	// FilesOnly starts the workload afresh on the point's files, instead of restoring its processes.
-	FilesOnly bool `json:"files_only,omitempty" since:"5,needed"`
+	FilesOnly bool `json:"files_only,omitempty"`
 	// Alone leaves the other members of the workload's set as they are.
-	Alone bool `json:"alone,omitempty" since:"9"`
+	Alone bool `json:"alone,omitempty"`
 }
 
 // Check validates the options, independently of any workload.
@@ -189,18 +189,18 @@ type Recovery struct {
 	Off        bool            `json:"off,omitempty"`    // By declared From off
 	Reason     string          `json:"reason,omitempty"` // how By knew
 	// Expired says that the lease of From had run out.
-	Expired bool `json:"lease_expired,omitempty" since:"3"`
+	Expired bool `json:"lease_expired,omitempty"`
 	// Failed is set if To did not restore the workload. From then owns it again.
 	Failed bool `json:"failed,omitempty"`
 	// Resumed is set if the point covered all output that clients had seen, so their connections were restored.
-	Resumed bool `json:"resumed,omitempty" since:"3"`
+	Resumed bool `json:"resumed,omitempty"`
 	// FilesOnly is set if the workload was started afresh on the point's files.
-	FilesOnly bool `json:"files_only,omitempty" since:"5"`
+	FilesOnly bool `json:"files_only,omitempty"`
 	// PointNumber is the point's workerapi.Point.Number.
-	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
+	PointNumber uint64 `json:"point_number,omitempty"`
 	// Earlier is set if the restored point comes from a tree that was started afresh after an earlier tree ended. It is
 	// the time of the earlier tree's last point, which may have data that the recovered tree lacks.
-	Earlier time.Time `json:"earlier,omitzero" since:"9"`
+	Earlier time.Time `json:"earlier,omitzero"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`
 }
@@ -219,7 +219,7 @@ type Recovered struct {
 	Recovery Recovery `json:"recovery"`
 	Already  bool     `json:"already,omitempty"` // it had been recovered before, and has run since
 	// Without lists workloads that have a point of the same instant but were not recovered from it.
-	Without []string `json:"without,omitempty" since:"2"`
+	Without []string `json:"without,omitempty"`
 	// With lists the other members of its set that this call has recovered.
-	With []string `json:"with,omitempty" since:"9"`
+	With []string `json:"with,omitempty"`
 }

@@ -22,13 +22,13 @@ type Pulse struct {
 	MemoryFree int64                `json:"memory_free"`
 	DiskFree   int64                `json:"disk_free"`
 	Load1      float64              `json:"load1"`
-	Routes     routes.Version       `json:"routes,omitzero" since:"8"`
+	Routes     routes.Version       `json:"routes,omitzero"`
 
 	// Workloads is nil if Usage, Points and CPU cover all changes. They refer to indexes in the earlier list.
 	Workloads *[]workload.Status       `json:"workloads,omitempty"`
 	Usage     [][5]int64               `json:"usage,omitempty"` // index, RSS, Apart, Processes, Threads
 	Points    map[int]*workload.Points `json:"points,omitempty"`
-	CPU       map[int]int              `json:"cpu,omitempty" since:"8"`
+	CPU       map[int]int              `json:"cpu,omitempty"`
 
 	Sessions []workerapi.SessionState `json:"sessions,omitempty"`
 }

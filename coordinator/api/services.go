@@ -28,8 +28,8 @@ type ExamineRequest struct {
 	Target string        `json:"target"` // as for Doctor
 	// Mode is the kind of move to check. Workload, if set, names an existing workload to check instead of a tree on Host;
 	// all of Spec except ResetConnections is then ignored.
-	Mode     migration.Mode `json:"mode,omitempty" since:"7,needed"`
-	Workload string         `json:"workload,omitempty" since:"7,needed"`
+	Mode     migration.Mode `json:"mode,omitempty"`
+	Workload string         `json:"workload,omitempty"`
 	// Set says which others move along with Workload.
-	Set *SetRequest `json:"set,omitempty" since:"7,needed"`
+	Set *SetRequest `json:"set,omitempty"`
 }

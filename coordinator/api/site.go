@@ -105,7 +105,7 @@ type SiteRequest struct {
 	Point  time.Time `json:"point,omitzero"`
 	To     string    `json:"to,omitempty"`
 
-	FilesOnly bool `json:"files_only,omitempty" since:"5,needed"`
+	FilesOnly bool `json:"files_only,omitempty"`
 }
 
 // Check validates the request, independently of the workloads' state.
@@ -170,7 +170,7 @@ type SiteResult struct {
 	Waits    string        `json:"waits,omitempty"`   // what it is waiting for
 	Error    string        `json:"error,omitempty"`
 	Next     string        `json:"next,omitempty"`
-	Notes    string        `json:"notes,omitempty" since:"6"` // of its recovery, one on each line
+	Notes    string        `json:"notes,omitempty"` // of its recovery, one on each line
 }
 
 // ProbesText lists probes as a person has specified them.
@@ -203,5 +203,5 @@ type RecoverForecast struct {
 	Already  bool      `json:"already,omitempty"` // it has been recovered, and runs
 	Error    string    `json:"error,omitempty"`   // why it would fail
 	Next     string    `json:"next,omitempty"`
-	Earlier  time.Time `json:"earlier,omitzero" since:"9"` // as in Recovery
+	Earlier  time.Time `json:"earlier,omitzero"` // as in Recovery
 }

@@ -17,7 +17,7 @@ type UnmanagedQuery struct {
 	Hosts []string `json:"hosts,omitempty"` // empty means all hosts
 	Own   bool     `json:"own,omitempty"`   // also list the host's own services
 	// Project limits Discover to the containers of one compose project, and leaves out the doctor's findings.
-	Project string `json:"project,omitempty" since:"9,needed"`
+	Project string `json:"project,omitempty"`
 }
 
 // Unmanaged is what runs on one host without drover.

@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"drover/coordinator/record"
-	"drover/internal/compat"
 )
 
 // disk is what happens before each write of a node. The zero value does nothing.
@@ -154,7 +153,7 @@ func (s script) entry(at Position) *raft.Log {
 	if at.Index == 1 {
 		change = record.Found{Cluster: "test", Name: "c2", Address: "c2:1"}
 	}
-	c, err := record.NewCommand(fmt.Sprint(at), time.Now(), "test", compat.First, change)
+	c, err := record.NewCommand(fmt.Sprint(at), time.Now(), "test", 1, change)
 	if err != nil {
 		s.t.Fatal(err)
 	}

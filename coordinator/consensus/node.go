@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/durable"
 	"drover/internal/errs"
 )
@@ -197,7 +196,7 @@ func (n *Node) Close() error {
 // Found bootstraps a single-node cluster and writes the first command. It does nothing if the node already has a
 // record.
 func (n *Node) Found(ctx context.Context, f record.Found) error {
-	return n.FoundAt(ctx, compat.First, f)
+	return n.FoundAt(ctx, 1, f)
 }
 
 // FoundAt is Found for a record that begins at a format, so that f keeps its fields of that format.

@@ -12,8 +12,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/model/reason"
+	"drover/internal/protocol"
 	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )
@@ -52,7 +52,7 @@ func newModel(t interface{ Fatalf(string, ...any) }, hosts int, spec api.Mainten
 func (w *model) m() api.Maintenance { return w.s.Maintenances[len(w.s.Maintenances)-1] }
 
 func (w *model) apply(change record.Change) error {
-	c, err := record.NewCommand("", w.now, "ada", compat.Format, change)
+	c, err := record.NewCommand("", w.now, "ada", protocol.Current, change)
 	if err != nil {
 		return err
 	}

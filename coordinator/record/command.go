@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
@@ -245,10 +244,6 @@ func NewCommand(id string, at time.Time, by string, format int, change Change) (
 	if since[change.kind()] > format {
 		return Command{}, errs.New(errs.Unavailable, "this cluster cannot do that yet (%s): some coordinators run an older release", change.kind()).
 			WithNext("upgrade all coordinators; drover status shows which are older")
-	}
-	change, err := compat.At(change, format)
-	if err != nil {
-		return Command{}, err
 	}
 	data, err := json.Marshal(change)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"drover/internal/compat"
+	"drover/internal/protocol"
 )
 
 // Format raises the record's format, which enables its features. The leader proposes it once every coordinator has
@@ -18,7 +18,7 @@ func (f Format) subject() string { return strconv.Itoa(f.To) }
 
 func (f Format) apply(s *State, _ meta) error {
 	switch {
-	case f.To > compat.Format:
+	case f.To > protocol.Current:
 		return fmt.Errorf("format %d: %w", f.To, ErrUnknownType)
 	case f.To <= s.FormatNow():
 		return conflict("the record has format %d already", s.FormatNow())
@@ -27,5 +27,5 @@ func (f Format) apply(s *State, _ meta) error {
 	return nil
 }
 
-// FormatNow returns the record's format, compat.First or later.
-func (s *State) FormatNow() int { return max(s.Format, compat.First) }
+// FormatNow returns the record's format, 1 or later.
+func (s *State) FormatNow() int { return max(s.Format, 1) }

@@ -8,23 +8,23 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 func TestTheFormatOnlyRises(t *testing.T) {
 	b := newBook(t).join("a")
-	if f := b.FormatNow(); f != compat.First {
+	if f := b.FormatNow(); f != 1 {
 		t.Fatalf("a new record has format %d", f)
 	}
-	b.do(Format{To: compat.Format})
-	if f := b.FormatNow(); f != compat.Format {
+	b.do(Format{To: protocol.Current})
+	if f := b.FormatNow(); f != protocol.Current {
 		t.Errorf("it has format %d", f)
 	}
-	if err := b.try(Format{To: compat.First}); errs.KindOf(err) != errs.Conflict {
+	if err := b.try(Format{To: 1}); errs.KindOf(err) != errs.Conflict {
 		t.Errorf("it was lowered: %v", err)
 	}
-	if err := b.try(Format{To: compat.Format + 1}); !errors.Is(err, ErrUnknownType) {
+	if err := b.try(Format{To: protocol.Current + 1}); !errors.Is(err, ErrUnknownType) {
 		t.Errorf("a format that this release does not know: %v", err)
 	}
 }
@@ -35,7 +35,7 @@ func TestASnapshotHasTheRecordsFormat(t *testing.T) {
 		if format == 0 {
 			continue
 		}
-		if format > compat.First {
+		if format > 1 {
 			b.do(Format{To: format})
 		}
 		var out bytes.Buffer
@@ -53,12 +53,12 @@ func TestASnapshotHasTheRecordsFormat(t *testing.T) {
 
 func TestASnapshotOfANewerReleaseIsRefused(t *testing.T) {
 	s := newBook(t).join("a").State
-	s.Format = compat.Format + 1
+	s.Format = protocol.Current + 1
 	var out bytes.Buffer
 	if err := s.Save(&out); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Load(&out); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("format %d", compat.Format+1)) || errs.NextOf(err) == "" {
+	if _, err := Load(&out); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("format %d", protocol.Current+1)) || errs.NextOf(err) == "" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -18,7 +18,7 @@ type Found struct {
 	Address  string        `json:"address"`
 	Operator *api.Operator `json:"operator,omitempty"` // the first administrator
 	// RefuseUnmanaged is the first value of api.UnmanagedRules.Refuse.
-	RefuseUnmanaged bool `json:"refuse_unmanaged,omitempty" since:"7"`
+	RefuseUnmanaged bool `json:"refuse_unmanaged,omitempty"`
 }
 
 func (Found) kind() Type        { return TypeFound }
@@ -225,7 +225,7 @@ func (h HostBandwidth) apply(s *State, _ meta) error {
 // Off declares the machine permanently off. The host may then own workloads, which become lost.
 type HostRemove struct {
 	Name string `json:"name"`
-	Off  bool   `json:"off,omitempty" since:"2,needed"`
+	Off  bool   `json:"off,omitempty"`
 }
 
 func (HostRemove) kind() Type        { return TypeHostRemove }

@@ -8,10 +8,10 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/crypto/atrest"
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
+	"drover/internal/protocol"
 	"drover/internal/testseed/property"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestWhateverIsProposedTheRecordKeepsItsPromises(t *testing.T) {
 	property.Check(t, func(r *rapid.T) {
 		b := newBook(t).join("a", "b", "c")
-		if format := rapid.IntRange(compat.First, compat.Format).Draw(r, "format"); format > compat.First {
+		if format := rapid.IntRange(1, protocol.Current).Draw(r, "format"); format > 1 {
 			b.do(Format{To: format})
 		}
 		past := map[string]Workload{}

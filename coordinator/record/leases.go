@@ -68,7 +68,7 @@ type LeaseReissue struct {
 	ID   uint64 `json:"id"`
 	// Guarantors, unless nil, replaces the lease's by its Hosts, which the owner confirms by the new ID. If the lease is
 	// confirmed, the owner must have claimed it under its present ID.
-	Guarantors *lease.Guarantors `json:"guarantors,omitempty" since:"10,needed"`
+	Guarantors *lease.Guarantors `json:"guarantors,omitempty"`
 }
 
 func (LeaseReissue) kind() Type        { return TypeLeaseReissue }
@@ -93,7 +93,7 @@ type Expiry struct {
 	ID   uint64 `json:"id"`
 	Term uint64 `json:"term"` // in any other term another leader may have granted it
 	// Revoked has, as its Hosts, the guarantors that have revoked the lease, and whose last promise has ended.
-	Revoked *lease.Guarantors `json:"revoked,omitempty" since:"10"`
+	Revoked *lease.Guarantors `json:"revoked,omitempty"`
 }
 
 // proves returns an error unless e is about w's current lease, from the current Raft term, and has its guarantors' word.

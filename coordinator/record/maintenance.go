@@ -99,10 +99,10 @@ type MaintenanceStep struct {
 	// Plan is started on behalf of the user who requested the maintenance.
 	Plan *api.Plan `json:"plan,omitempty"`
 	// By is the admin who takes the maintenance over from a former one.
-	By string `json:"by,omitempty" since:"4,needed"`
+	By string `json:"by,omitempty"`
 	// Stale replaces the maintenance's list of stale workloads. Restart updates one entry of the list.
-	Stale   *api.Staleness     `json:"stale,omitempty" since:"7"`
-	Restart *api.StaleWorkload `json:"restart,omitempty" since:"7"`
+	Stale   *api.Staleness     `json:"stale,omitempty"`
+	Restart *api.StaleWorkload `json:"restart,omitempty"`
 }
 
 func (MaintenanceStep) kind() Type { return TypeMaintenanceStep }

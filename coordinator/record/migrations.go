@@ -26,9 +26,9 @@ type Admit struct {
 	Deadline   time.Time             `json:"deadline"`
 	Findings   []workerapi.Finding   `json:"findings,omitempty"`
 	// Found are the volumes that were found for this move. They replace those of the last one in the workload's spec.
-	Found []string `json:"found,omitempty" since:"3,needed"`
+	Found []string `json:"found,omitempty"`
 	// With are the other members of its set, which get the same verdict.
-	With []Admit `json:"with,omitempty" since:"6,needed"`
+	With []Admit `json:"with,omitempty"`
 }
 
 func (Admit) kind() Type        { return TypeAdmit }
@@ -93,19 +93,19 @@ type Step struct {
 	From      migration.Phase    `json:"from"`
 	Epoch     migration.Epoch    `json:"epoch"` // the workload's as the proposer knows it; a verdict is refused at any other
 	Events    []migration.Event  `json:"events"`
-	Note      string             `json:"note,omitempty"`           // for the last transition
-	Reason    string             `json:"reason,omitempty"`         // abort, reclaim: why
-	Next      string             `json:"next,omitempty"`           // abort, reclaim: what to do about it
-	Code      string             `json:"code,omitempty" since:"2"` // of Reason
-	Predicted time.Duration      `json:"predicted_ns,omitempty"`   // freeze: the blackout that the source expects
-	Expected  workerapi.Expected `json:"expected,omitzero"`        // freeze: its parts
-	Blackout  time.Duration      `json:"blackout_ns,omitempty"`    // released: as it was measured
-	Answers   []api.Answer       `json:"answers,omitempty"`        // the hosts' reports to the proposer
+	Note      string             `json:"note,omitempty"`         // for the last transition
+	Reason    string             `json:"reason,omitempty"`       // abort, reclaim: why
+	Next      string             `json:"next,omitempty"`         // abort, reclaim: what to do about it
+	Code      string             `json:"code,omitempty"`         // of Reason
+	Predicted time.Duration      `json:"predicted_ns,omitempty"` // freeze: the blackout that the source expects
+	Expected  workerapi.Expected `json:"expected,omitzero"`      // freeze: its parts
+	Blackout  time.Duration      `json:"blackout_ns,omitempty"`  // released: as it was measured
+	Answers   []api.Answer       `json:"answers,omitempty"`      // the hosts' reports to the proposer
 
-	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
-	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // released: the longest steps of Blackout
+	Copied api.Copied `json:"copied,omitzero"` // freeze: by the rounds so far
+	Pause  api.Pause  `json:"pause,omitzero"`  // released: the longest steps of Blackout
 	// Alone limits a RECLAIM to this member of a set. The other members' migrations then finish independently.
-	Alone bool `json:"alone,omitempty" since:"6,needed"`
+	Alone bool `json:"alone,omitempty"`
 }
 
 func (Step) kind() Type        { return TypeStep }
@@ -248,11 +248,11 @@ type Note struct {
 	Phase         migration.Phase `json:"phase"`
 	Note          string          `json:"note"`
 	ProbationOver bool            `json:"probation_over,omitempty"`
-	Answers       []api.Answer    `json:"answers,omitempty"`        // the hosts' reports at the end of probation
-	Code          string          `json:"code,omitempty" since:"2"` // of Note
-	Since         time.Time       `json:"since,omitzero" since:"2"` // when that wait began
+	Answers       []api.Answer    `json:"answers,omitempty"` // the hosts' reports at the end of probation
+	Code          string          `json:"code,omitempty"`    // of Note
+	Since         time.Time       `json:"since,omitzero"`    // when that wait began
 	// Crash comes with ProbationOver if the target's copy is dead.
-	Crash reason.Reason `json:"crash,omitzero" since:"10"`
+	Crash reason.Reason `json:"crash,omitzero"`
 }
 
 // probationOver is the text of the log entry that ends probation.

@@ -9,10 +9,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/testseed/property"
 )
 
@@ -20,7 +20,7 @@ var inner = routes.Network{Name: "inner", Range: netip.MustParsePrefix("10.88.0.
 
 func networked(t testing.TB) *book {
 	t.Helper()
-	return newBook(t).do(Format{To: compat.Format}).join("a", "b", "c").do(NetworkAdd{inner})
+	return newBook(t).do(Format{To: protocol.Current}).join("a", "b", "c").do(NetworkAdd{inner})
 }
 
 func inNetwork(name string, n int, publish ...workload.Port) workload.Spec {

@@ -98,18 +98,18 @@ type WorkloadRecover struct {
 	To         string          `json:"to"`
 	Point      time.Time       `json:"point"`
 	PointEpoch migration.Epoch `json:"point_epoch"`
-	Asked      bool            `json:"asked,omitempty"`             // the caller chose that point
-	Resumed    bool            `json:"resumed,omitempty" since:"3"` // api.Recovery.Resumed
-	Off        string          `json:"off,omitempty"`               // the workload's host
+	Asked      bool            `json:"asked,omitempty"`   // the caller chose that point
+	Resumed    bool            `json:"resumed,omitempty"` // api.Recovery.Resumed
+	Off        string          `json:"off,omitempty"`     // the workload's host
 	Reason     string          `json:"reason,omitempty"`
 	// Expiry proves that the tree has stopped, so that nobody has to declare its host off.
-	Expiry *Expiry `json:"expiry,omitempty" since:"3,needed"`
+	Expiry *Expiry `json:"expiry,omitempty"`
 	// FilesOnly is api.Recovery.FilesOnly.
-	FilesOnly bool `json:"files_only,omitempty" since:"5"`
+	FilesOnly bool `json:"files_only,omitempty"`
 	// PointNumber is api.Recovery.PointNumber.
-	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
+	PointNumber uint64 `json:"point_number,omitempty"`
 	// Earlier is api.Recovery.Earlier.
-	Earlier time.Time `json:"earlier,omitzero" since:"9"`
+	Earlier time.Time `json:"earlier,omitzero"`
 }
 
 func (WorkloadRecover) kind() Type        { return TypeWorkloadRecover }

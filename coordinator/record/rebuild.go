@@ -35,7 +35,7 @@ type Rebuilt struct {
 	// Unclaimed names the workloads that the lost record had and this one lacks, because no host had their newest trees.
 	// Their data on the hosts must not be mistaken for the leftovers of removed workloads. The list is sorted, and
 	// replaced, not changed.
-	Unclaimed []string `json:"unclaimed,omitempty" since:"9"`
+	Unclaimed []string `json:"unclaimed,omitempty"`
 }
 
 // Generation returns the coordinators' generation.

@@ -14,10 +14,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -428,7 +428,7 @@ func TestWhatWasLostWithItsHostBeginsAnewAtAHigherEpoch(t *testing.T) {
 
 func TestACommandThatComesTwiceActsOnce(t *testing.T) {
 	b := settled(t).do(admit("m"))
-	cmd, _ := NewCommand("same", epochZero, "test", compat.Format, step(migration.Admitted, 1, migration.EvBegin))
+	cmd, _ := NewCommand("same", epochZero, "test", protocol.Current, step(migration.Admitted, 1, migration.EvBegin))
 	for i := range 2 {
 		if err := b.Apply(uint64(100+i), cmd); err != nil {
 			t.Errorf("delivery %d: %v", i+1, err)

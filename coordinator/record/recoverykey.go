@@ -12,8 +12,8 @@ import (
 // RecoveryKeySet sets the public half of the recovery key.
 type RecoveryKeySet struct {
 	Key     recoverykey.Public `json:"key"`
-	Replace bool               `json:"replace,omitempty"`          // else it is refused if there is another
-	Apart   bool               `json:"apart,omitempty" since:"10"` // see State.RecoveryKeyApart
+	Replace bool               `json:"replace,omitempty"` // else it is refused if there is another
+	Apart   bool               `json:"apart,omitempty"`   // see State.RecoveryKeyApart
 }
 
 func (RecoveryKeySet) kind() Type        { return TypeRecoveryKey }

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/protocol"
 )
 
 func resolve(from migration.Phase, epoch migration.Epoch, d api.Decision, host string) Resolve {
@@ -43,7 +43,7 @@ func TestEveryDecisionInEveryPhase(t *testing.T) {
 				b.do(passed)
 			}
 			if c.newer {
-				b.do(Format{To: compat.Format})
+				b.do(Format{To: protocol.Current})
 			}
 			host := map[migration.Role]string{migration.Source: "a", migration.Target: "b"}[d.About()]
 			err := b.try(resolve(c.at, c.epoch, d, host))

@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"io"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 // header is a snapshot's first line; the state's JSON follows.
@@ -21,11 +21,7 @@ type header struct {
 // Save writes the record as a snapshot of the record's format.
 func (s *State) Save(w io.Writer) error {
 	format := s.FormatNow()
-	written, err := compat.At(s, format)
-	if err != nil {
-		return err
-	}
-	body, err := json.Marshal(written)
+	body, err := json.Marshal(s)
 	if err != nil {
 		return errs.New(errs.Failed, "encode the record: %w", err)
 	}
@@ -50,8 +46,8 @@ func Load(r io.Reader) (*State, error) {
 	if !ok || json.Unmarshal(first, &h) != nil || h.Version < 1 {
 		return nil, errs.New(errs.Failed, "this is no snapshot of drover's record")
 	}
-	if h.Version > compat.Format {
-		return nil, errs.New(errs.Failed, "the snapshot has format %d, this release of drover reads up to %d", h.Version, compat.Format).
+	if h.Version > protocol.Current {
+		return nil, errs.New(errs.Failed, "the snapshot has format %d, this release of drover reads up to %d", h.Version, protocol.Current).
 			WithNext("start the newer release")
 	}
 	sum := sha256.Sum256(body)

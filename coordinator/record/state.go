@@ -37,34 +37,34 @@ type State struct {
 	// epochs and would reject a reused name as outdated.
 	Retired migration.Epoch `json:"retired,omitempty"`
 	// Groups holds the rules of each group that has any. The map is replaced, not changed.
-	Groups    map[string]api.GroupRules `json:"groups,omitempty" since:"3"`
-	PlanLimit int                       `json:"plan_limit,omitempty" since:"3"` // see api.PlanLimit
+	Groups    map[string]api.GroupRules `json:"groups,omitempty"`
+	PlanLimit int                       `json:"plan_limit,omitempty"` // see api.PlanLimit
 	// Format is the record's format; 0 means the first. The record contains nothing from a newer format.
-	Format int `json:"format,omitempty" since:"2"`
+	Format int `json:"format,omitempty"`
 	// Drills are those that keptDrills keeps, oldest first.
-	Drills []api.Drill `json:"drills,omitempty" since:"2"`
+	Drills []api.Drill `json:"drills,omitempty"`
 	// Maintenances are the newest maxMaintenances, oldest first.
-	Maintenances []api.Maintenance `json:"maintenances,omitempty" since:"3"`
+	Maintenances []api.Maintenance `json:"maintenances,omitempty"`
 	// Rebuilt is nil unless the cluster has been rebuilt after it lost its majority.
-	Rebuilt *Rebuilt `json:"rebuilt,omitempty" since:"3"`
+	Rebuilt *Rebuilt `json:"rebuilt,omitempty"`
 	// Mutes are by code. The map is replaced, not changed.
-	Mutes map[string]Mute `json:"mutes,omitempty" since:"3"`
+	Mutes map[string]Mute `json:"mutes,omitempty"`
 	// Left are the files of removed workloads, oldest first. The list is replaced, not changed.
-	Left []LeftFiles `json:"left,omitempty" since:"4"`
+	Left []LeftFiles `json:"left,omitempty"`
 	// RecoveryKey is the public key that encrypts backups of the record and the keys of restore points; "" if none is
 	// set.
-	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
+	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty"`
 	// RecoveryKeyApart says that an admin has shown the secret half to be kept outside the cluster's machines.
-	RecoveryKeyApart bool `json:"recovery_key_apart,omitempty" since:"10"`
+	RecoveryKeyApart bool `json:"recovery_key_apart,omitempty"`
 	// Discards are the orders to drop restore points that are still to be carried out. The list is replaced, not changed.
-	Discards []Discard `json:"discards,omitempty" since:"5"`
+	Discards []Discard `json:"discards,omitempty"`
 	// Backups is nil unless an admin has scheduled them. It is replaced, not changed.
-	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
+	Backups *api.BackupSchedule `json:"backups,omitempty"`
 	// NoBackups says that an admin has ended the backups. Otherwise they have a default schedule while Backups is nil.
-	NoBackups bool `json:"no_backups,omitempty" since:"10"`
+	NoBackups bool `json:"no_backups,omitempty"`
 	// Unmanaged are the rules for services that are not workloads. Its lists are replaced, not changed.
-	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero" since:"7"`
-	Routing   Routing            `json:"routing,omitzero" since:"8"`
+	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero"`
+	Routing   Routing            `json:"routing,omitzero"`
 
 	index index
 }
@@ -82,7 +82,7 @@ type Member struct {
 	Address string    `json:"address"`
 	Joined  time.Time `json:"joined"`
 	// in authorized_keys form; "" for the founder, or if an older release added it
-	Key string `json:"key,omitempty" since:"2"`
+	Key string `json:"key,omitempty"`
 }
 
 // Host is a machine that runs a worker.
@@ -90,19 +90,19 @@ type Host struct {
 	Name     string    `json:"name"`
 	Address  string    `json:"address"`
 	Cordoned bool      `json:"cordoned,omitempty"`
-	CordonAt time.Time `json:"cordon_at,omitzero" since:"2"` // when it was cordoned; zero if it is not, or if an older release did it
+	CordonAt time.Time `json:"cordon_at,omitzero"` // when it was cordoned; zero if it is not, or if an older release did it
 	// total outgoing limit in bytes per second; 0 is unlimited
 	Bandwidth int64     `json:"bandwidth,omitempty"`
 	Joined    time.Time `json:"joined"`
 	Key       string    `json:"key,omitempty"` // in authorized_keys form; only this key is ever certified for it
 
-	Labels labels.Set `json:"labels,omitempty" since:"3"`
+	Labels labels.Set `json:"labels,omitempty"`
 	// CordonFor is set while the cordon is a maintenance's or a shutdown's.
-	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
+	CordonFor CordonFor `json:"cordon_for,omitempty"`
 	// Keep names the unmanaged services that may go down with it. The list is replaced, not changed.
-	Keep []string `json:"keep,omitempty" since:"7"`
+	Keep []string `json:"keep,omitempty"`
 	// Tunnel is the host's tunnel endpoint. It is zero until the cluster has a network and the host has reported.
-	Tunnel routes.Member `json:"tunnel,omitzero" since:"8"`
+	Tunnel routes.Member `json:"tunnel,omitzero"`
 }
 
 // Life is a workload's lifecycle state in the record.
@@ -129,42 +129,42 @@ type Workload struct {
 	Signal    int             `json:"signal,omitempty"`
 	ExitedAt  time.Time       `json:"exited_at,omitzero"`
 	// Before is the state before a pending start order. It is nil once the order's outcome is known.
-	Before *Tenure `json:"before,omitempty" since:"2"`
+	Before *Tenure `json:"before,omitempty"`
 	// First is the workload's first epoch. Anything older on a host belongs to an earlier workload with the same name.
-	First      migration.Epoch `json:"first,omitempty" since:"2"`
-	Protection *api.Protection `json:"protection,omitempty" since:"2"` // nil if no restore points are taken
-	Recovery   *api.Recovery   `json:"recovery,omitempty" since:"2"`   // the last one, nil if there was none
+	First      migration.Epoch `json:"first,omitempty"`
+	Protection *api.Protection `json:"protection,omitempty"` // nil if no restore points are taken
+	Recovery   *api.Recovery   `json:"recovery,omitempty"`   // the last one, nil if there was none
 	// PointsKey encrypts its restore points. It is nil until the first point is ordered. The API never returns it.
 	// From format 5 on, it also has the keys from before each rotation.
-	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
-	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
-	Group     string        `json:"group,omitempty" since:"3"`
+	PointsKey atrest.Secret `json:"points_key,omitempty"`
+	Labels    labels.Set    `json:"labels,omitempty"`
+	Group     string        `json:"group,omitempty"`
 	// Lease is derived from the other fields; see leaseFor.
-	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
+	Lease *lease.Lease `json:"lease,omitempty"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.
-	Drained []string `json:"drained,omitempty" since:"3"`
+	Drained []string `json:"drained,omitempty"`
 	// Output says which restore points its packets wait for, nil if they may pass without one.
-	Output *HeldOutput `json:"output,omitempty" since:"3"`
+	Output *HeldOutput `json:"output,omitempty"`
 	// End is the owner's report of how the current tree ended, and Last of how the previous tree did. Both may be nil.
-	End      *workload.End `json:"end,omitempty" since:"4"`
-	Last     *workload.End `json:"last,omitempty" since:"4"`
-	Restarts int           `json:"restarts,omitempty" since:"4"`
+	End      *workload.End `json:"end,omitempty"`
+	Last     *workload.End `json:"last,omitempty"`
+	Restarts int           `json:"restarts,omitempty"`
 	// FilesUnsure means that the files on the owner may be left over from an earlier time that the workload ran there, so
 	// only a restore or a recovery may start it. It is set if a new owner was declared off before it confirmed the start,
 	// or if a rebuild did not find the workload's newest tree.
-	FilesUnsure bool `json:"files_unsure,omitempty" since:"4"`
+	FilesUnsure bool `json:"files_unsure,omitempty"`
 	// Line is the epoch at which the current tree's unbroken history began. Live migrations keep it. A recovery, a
 	// restore, a start or a cold move at a new epoch resets it; see lineOf.
-	Line migration.Epoch `json:"line,omitempty" since:"5"`
+	Line migration.Epoch `json:"line,omitempty"`
 	// Branch is when this record took the workload over, or declared it lost in a rebuild; zero if it never did. Another
 	// cluster may still run the workload, and Branch distinguishes the off-site points of the two clusters.
-	Branch time.Time `json:"branch,omitzero" since:"5"`
+	Branch time.Time `json:"branch,omitzero"`
 	// Points says where its restore points are. It is nil if it has never had any.
-	Points *Points `json:"points,omitempty" since:"5"`
+	Points *Points `json:"points,omitempty"`
 	// ByHand says that a takeover or a restored record has found it lost, so that only a person may recover it.
-	ByHand bool `json:"by_hand,omitempty" since:"5"`
+	ByHand bool `json:"by_hand,omitempty"`
 	// ProtectionDue says that it is to get the protection of its compose project as soon as it runs.
-	ProtectionDue bool `json:"protection_due,omitempty" since:"9"`
+	ProtectionDue bool `json:"protection_due,omitempty"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.
@@ -176,9 +176,9 @@ type Tenure struct {
 	Owner string `json:"owner,omitempty"`
 	Life  Life   `json:"life,omitempty"`
 	// Spec is the previous spec, if the start uses a different one.
-	Spec *workload.Spec `json:"spec,omitempty" since:"2"`
+	Spec *workload.Spec `json:"spec,omitempty"`
 	// Recovery is the last one that had succeeded, if the workload is being recovered.
-	Recovery *api.Recovery `json:"recovery,omitempty" since:"2"`
+	Recovery *api.Recovery `json:"recovery,omitempty"`
 }
 
 // Migration is one migration as it is replicated.
@@ -194,16 +194,16 @@ type Migration struct {
 	Phase      migration.Phase `json:"phase"`
 	Reason     string          `json:"reason,omitempty"`
 	Next       string          `json:"next,omitempty"`
-	Code       string          `json:"code,omitempty" since:"2"` // of Reason
-	Note       string          `json:"note,omitempty"`           // what it waits for, if it does
-	NoteCode   string          `json:"note_code,omitempty" since:"2"`
-	NoteSince  time.Time       `json:"note_since,omitzero" since:"2"`
+	Code       string          `json:"code,omitempty"` // of Reason
+	Note       string          `json:"note,omitempty"` // what it waits for, if it does
+	NoteCode   string          `json:"note_code,omitempty"`
+	NoteSince  time.Time       `json:"note_since,omitzero"`
 	// ProbationOver is recorded before the source is told to end its tree.
 	ProbationOver bool             `json:"probation_over,omitempty"`
 	Passed        *api.Transition  `json:"passed,omitempty"`      // the entry that ended probation
 	Resolutions   []api.Resolution `json:"resolutions,omitempty"` // decisions by people, each kind at most once
 	// Crash says how the target's copy has died in probation, if the workload stays there all the same.
-	Crash     reason.Reason         `json:"crash,omitzero" since:"10"`
+	Crash     reason.Reason         `json:"crash,omitzero"`
 	Options   workerapi.MoveOptions `json:"options"`
 	Plan      string                `json:"plan,omitempty"`
 	By        string                `json:"by,omitempty"`
@@ -215,14 +215,14 @@ type Migration struct {
 	Transitions []api.Transition    `json:"transitions"`
 	Findings    []workerapi.Finding `json:"findings,omitempty"`
 
-	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
-	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // the longest steps of Blackout
+	Copied api.Copied `json:"copied,omitzero"` // until the freeze
+	Pause  api.Pause  `json:"pause,omitzero"`  // the longest steps of Blackout
 
 	// With lists the migrations of the other members of the set, which share this one's verdict. While this migration
 	// waits for them, Ballot holds its pending freeze or COMMIT step, and Proven its pending end of probation.
-	With   []migration.ID  `json:"with,omitempty" since:"6"`
-	Ballot *Step           `json:"ballot,omitempty" since:"6"`
-	Proven *api.Transition `json:"proven,omitempty" since:"6"`
+	With   []migration.ID  `json:"with,omitempty"`
+	Ballot *Step           `json:"ballot,omitempty"`
+	Proven *api.Transition `json:"proven,omitempty"`
 }
 
 // Host returns the host of that role.
@@ -318,7 +318,7 @@ type Entry struct {
 	What  Type      `json:"what"`
 	On    string    `json:"on,omitempty"`
 	// End is api.AuditEntry.End.
-	End *workload.End `json:"end,omitempty" since:"8"`
+	End *workload.End `json:"end,omitempty"`
 }
 
 // New returns an empty record.

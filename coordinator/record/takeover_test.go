@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -45,7 +45,7 @@ func TestATakeoverGivesAWorkloadOnlyToItsNewestTree(t *testing.T) {
 		"nothing":                     {refused: errs.NotFound},
 	} {
 		s := New()
-		s.Format = compat.Format
+		s.Format = protocol.Current
 		got, err := s.Reconstruct("db", map[string]workerapi.Survey{"a": c.a, "b": c.b}, c.off, "ada", time.Now())
 		w := got.Workload
 		if w.Owner != c.owner || w.Life != c.life || w.ByHand != (c.life == Lost) || w.Branch.IsZero() != (err != nil) || c.owner == "" && errs.KindOf(err) != c.refused {
@@ -77,7 +77,7 @@ func TestACopyIsNoNewerForARaisedEpoch(t *testing.T) {
 		},
 	} {
 		s, surveys := New(), map[string]workerapi.Survey{"a": c.a, "b": c.b}
-		s.Format, s.Hosts = compat.Format, map[string]Host{"a": {Name: "a"}, "b": {Name: "b"}}
+		s.Format, s.Hosts = protocol.Current, map[string]Host{"a": {Name: "a"}, "b": {Name: "b"}}
 		taken, err := s.Reconstruct("db", surveys, nil, "ada", time.Now())
 		w := taken.Workload
 		if c.was.Name = "db"; c.was.Owner != "" {
@@ -94,7 +94,7 @@ func TestACopyIsNoNewerForARaisedEpoch(t *testing.T) {
 func TestABackupLosesNoWorkloadThatHasGoneToAHostThatItLacks(t *testing.T) {
 	restore := func(off ...string) (Workload, error) {
 		s := New()
-		s.Format, s.Hosts = compat.Format, map[string]Host{"a": {Name: "a"}, "b": {Name: "b"}}
+		s.Format, s.Hosts = protocol.Current, map[string]Host{"a": {Name: "a"}, "b": {Name: "b"}}
 		s.put(Workload{Name: "db", Owner: "a", Epoch: 1, Life: Started, Protection: &api.Protection{Every: time.Minute, Copies: 1, Lease: time.Minute}})
 		surveys := map[string]workerapi.Survey{"a": {}, "b": surveyOfPoints(2, "x")}
 		_, err := s.RebuildWith("c1", Rebuilt{Off: off}, Findings{Surveys: surveys, Stale: true})

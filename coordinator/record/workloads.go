@@ -16,10 +16,10 @@ type WorkloadAdd struct {
 	Spec  workload.Spec `json:"spec"`
 	Owner string        `json:"owner"`
 	// Labels are merged with those of the lost workload that it replaces, if any.
-	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
-	Group  string     `json:"group,omitempty" since:"3,needed"`
+	Labels labels.Set `json:"labels,omitempty"`
+	Group  string     `json:"group,omitempty"`
 	// Joins says that it is to get the protection of its compose project, if that has one.
-	Joins bool `json:"joins,omitempty" since:"9"`
+	Joins bool `json:"joins,omitempty"`
 }
 
 func (WorkloadAdd) kind() Type        { return TypeWorkloadAdd }
@@ -84,7 +84,7 @@ type WorkloadRaise struct {
 	Epoch migration.Epoch `json:"epoch"` // as the proposer saw it
 	Owner string          `json:"owner"`
 	// Joins says that it is to get the protection of its compose project, if that has one.
-	Joins bool `json:"joins,omitempty" since:"9"`
+	Joins bool `json:"joins,omitempty"`
 }
 
 func (WorkloadRaise) kind() Type        { return TypeWorkloadRaise }
@@ -179,9 +179,9 @@ type WorkloadExited struct {
 	Code   *int            `json:"code,omitempty"`
 	Signal int             `json:"signal,omitempty"`
 	At     time.Time       `json:"at"`
-	Lost   bool            `json:"lost,omitempty" since:"2"` // it went down with its host
-	Spec   *workload.Spec  `json:"spec,omitempty" since:"4"` // as for WorkloadStarted
-	End    *workload.End   `json:"end,omitempty" since:"4"`
+	Lost   bool            `json:"lost,omitempty"` // it went down with its host
+	Spec   *workload.Spec  `json:"spec,omitempty"` // as for WorkloadStarted
+	End    *workload.End   `json:"end,omitempty"`
 }
 
 func (WorkloadExited) kind() Type        { return TypeWorkloadExited }

@@ -10,13 +10,13 @@ import (
 )
 
 // Current is the number of the release that this source becomes. packaging/version reads it from this line.
-const Current = "0.4.0"
+const Current = "0.5.0"
 
 // Release is an earlier release.
 type Release struct {
 	Number string
 	Commit string // its first seven digits
-	Format int    // its compat.Format
+	Format int    // its protocol.Current
 }
 
 // Earlier lists the releases before Current, oldest first.
@@ -24,6 +24,7 @@ var Earlier = []Release{
 	{"0.1.0", "7af9d65", 1},
 	{"0.2.0", "3783d0c", 3},
 	{"0.3.0", "ef5b214", 8},
+	{"0.4.0", "fbe181e", 9},
 }
 
 // At returns the earlier release that was made from a commit.

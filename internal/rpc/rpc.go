@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
 )
 
@@ -123,29 +122,7 @@ func (b *bounded) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// do sends a request. A peer of an older release refuses one with fields that it does not know, before it does anything: it is then asked
-// without them.
 func do(ctx context.Context, c *http.Client, method, path string, in any) (*http.Response, error) {
-	resp, err := send(ctx, c, method, path, in)
-	for format := compat.Format - 1; format >= compat.First && isUnknownField(err); format-- {
-		if !compat.Newer(in, format) {
-			continue // this is what was sent
-		}
-		older, unfit := compat.At(in, format)
-		if unfit != nil {
-			return nil, unfit
-		}
-		resp, err = send(ctx, c, method, path, older)
-	}
-	return resp, err
-}
-
-// isUnknownField says whether a peer refused a request for a field that it does not know. Every release says so in encoding/json's words.
-func isUnknownField(err error) bool {
-	return errs.KindOf(err) == errs.Invalid && err != nil && strings.Contains(err.Error(), "json: unknown field")
-}
-
-func send(ctx context.Context, c *http.Client, method, path string, in any) (*http.Response, error) {
 	if p, _, _ := strings.Cut(path, "?"); p != filepath.Clean(p) { // the server would redirect it to another call
 		return nil, errs.New(errs.Invalid, `a name is empty, "." or ".."`).WithNext("check the arguments; a shell variable may be unset")
 	}

@@ -77,8 +77,8 @@ func TestAPeerOfAnOlderReleaseIsAskedWithoutWhatItDoesNotKnow(t *testing.T) {
 	}
 	type request struct {
 		Name  string `json:"name"`
-		Extra int    `json:"extra,omitempty" since:"2"`
-		Must  bool   `json:"must,omitempty" since:"2,needed"`
+		Extra int    `json:"extra,omitempty"`
+		Must  bool   `json:"must,omitempty"`
 	}
 	var got []string
 	mux := http.NewServeMux()

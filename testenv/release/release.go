@@ -22,6 +22,7 @@ var Commits = []string{
 	"7af9d65c71b4bf1c8239663b1288332a3fa7f60f",
 	"3783d0c7d1cd0182c4fb372688d0fea324414720",
 	"ef5b2146fb7b717e8a579652cfc867e86b860511",
+	"fbe181e7a39352f28b1afbcd3f5a0f91ce57596f",
 }
 
 // Drover is the package of the drover program.

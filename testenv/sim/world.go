@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -65,7 +65,7 @@ type world struct {
 // basis is the record every schedule begins with: three hosts, of which a runs the workload.
 var basis = func() *record.State {
 	s := record.New()
-	s.Format = compat.Format
+	s.Format = protocol.Current
 	for _, h := range []string{"a", "b", "c"} {
 		s.Hosts[h] = record.Host{Name: h, Address: h + ":1"}
 	}

@@ -112,9 +112,9 @@ type Worker interface {
 // HostFacts is a host's description of itself.
 type HostFacts struct {
 	Name        string          `json:"name"`
-	Address     string          `json:"address"`                    // host:port of its worker
-	Version     string          `json:"version"`                    // drover's
-	Format      int             `json:"format,omitempty" since:"2"` // its compat.Format; 0 in the first release
+	Address     string          `json:"address"`          // host:port of its worker
+	Version     string          `json:"version"`          // drover's
+	Format      int             `json:"format,omitempty"` // its protocol.Current; 0 in the first release
 	Engine      engine.Features `json:"engine"`
 	Boot        string          `json:"boot"` // boot id; if it changes, every tree is gone
 	CPUs        int             `json:"cpus"`
@@ -122,14 +122,14 @@ type HostFacts struct {
 	MemoryFree  int64           `json:"memory_free"`  // bytes available, less what sessions have reserved
 	Stores      *Stores         `json:"stores,omitempty"`
 	Kept        []Kept          `json:"kept,omitempty"` // the page cache, by workload
-	Points      []KeptPoints    `json:"points,omitempty" since:"2"`
-	PointsFull  bool            `json:"points_full,omitempty" since:"2"` // no space for another workload's restore points
-	DiskFree    int64           `json:"disk_free"`                       // bytes, of the state directory
+	Points      []KeptPoints    `json:"points,omitempty"`
+	PointsFull  bool            `json:"points_full,omitempty"` // no space for another workload's restore points
+	DiskFree    int64           `json:"disk_free"`             // bytes, of the state directory
 	Load1       float64         `json:"load1"`
-	SetAside    []SetAside      `json:"set_aside,omitempty" since:"2"`
-	OldData     []OldData       `json:"old_data,omitempty" since:"10"`
+	SetAside    []SetAside      `json:"set_aside,omitempty"`
+	OldData     []OldData       `json:"old_data,omitempty"`
 	Started     time.Time       `json:"started"` // of the worker
-	Booted      time.Time       `json:"booted,omitzero" since:"8"`
+	Booted      time.Time       `json:"booted,omitzero"`
 	// CertificateUntil is when the worker's certificates expire unless renewed.
 	CertificateUntil time.Time `json:"certificate_until,omitzero"`
 	// Trusts and SignedBy are fingerprints: the authorities that the worker trusts, and the one that signed its
@@ -137,20 +137,20 @@ type HostFacts struct {
 	Trusts   []string `json:"trusts,omitempty"`
 	SignedBy string   `json:"signed_by,omitempty"`
 	// Lean is true if the host can accept a tree with only workload.LeanNeed free.
-	Lean bool `json:"lean,omitempty" since:"3"`
+	Lean bool `json:"lean,omitempty"`
 	// Bridges is true if the host can move a set whose members talk over a bridge of containers.
-	Bridges bool `json:"bridges,omitempty" since:"6"`
+	Bridges bool `json:"bridges,omitempty"`
 	// Pods is true if the host is set up to take the pods of Kubernetes.
-	Pods bool `json:"pods,omitempty" since:"8"`
+	Pods bool `json:"pods,omitempty"`
 	// Tunnel is the host's tunnel endpoint for the cluster's networks, and Routes is the version of its routes.
-	Tunnel routes.Report  `json:"tunnel,omitzero" since:"8"`
-	Routes routes.Version `json:"routes,omitzero" since:"8"`
+	Tunnel routes.Report  `json:"tunnel,omitzero"`
+	Routes routes.Version `json:"routes,omitzero"`
 	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
-	Problems []reason.Reason `json:"problems,omitempty" since:"9"`
+	Problems []reason.Reason `json:"problems,omitempty"`
 	// Tracker is the tracker that the host uses unless a move names another. KernelLacks lists what its kernel lacks. Both
 	// are empty for a worker of 0.3.0 or earlier.
-	Tracker     string          `json:"tracker,omitempty" since:"9"`
-	KernelLacks []KernelFeature `json:"kernel_lacks,omitempty" since:"9"`
+	Tracker     string          `json:"tracker,omitempty"`
+	KernelLacks []KernelFeature `json:"kernel_lacks,omitempty"`
 }
 
 // Stores is a host's capacity for page stores, if that differs from its free memory.
@@ -168,7 +168,7 @@ type SetAside struct {
 	Workload string    `json:"workload"`
 	Since    time.Time `json:"since"`
 	// Bytes is the space that it takes on the disk. It is 0 until the host has measured that.
-	Bytes int64 `json:"bytes,omitempty" since:"10"`
+	Bytes int64 `json:"bytes,omitempty"`
 }
 
 // OldData is a directory or file that was a volume of a workload which has left a host, or was removed there.
@@ -201,12 +201,12 @@ type LogOptions struct {
 	Tail   int    `json:"tail"`   // last lines only; 0 is all
 	Follow bool   `json:"follow"`
 	// Since skips earlier output, with a precision of about a second.
-	Since time.Time `json:"since,omitzero" since:"2,needed"`
+	Since time.Time `json:"since,omitzero"`
 	// Pieces frames the output with WritePiece, so that a PieceReader gets each part's stream and offset.
-	Pieces bool `json:"pieces,omitempty" since:"2,needed"`
+	Pieces bool `json:"pieces,omitempty"`
 	// From gives the start offset per stream, overriding Tail and Since. It is usually the end of the last piece
 	// received. Offsets stay valid when the workload moves.
-	From map[string]int64 `json:"from,omitempty" since:"2,needed"`
+	From map[string]int64 `json:"from,omitempty"`
 }
 
 // CheckpointReport describes a finished checkpoint.
@@ -240,7 +240,7 @@ type OpenRequest struct {
 	// because the coordinator would take the reboot as proof that the new session is dead.
 	Boot string `json:"boot,omitempty"`
 	// With are the migrations of the other members of its set. All are frozen before any is dumped.
-	With []migration.ID `json:"with,omitempty" since:"6,needed"`
+	With []migration.ID `json:"with,omitempty"`
 }
 
 // Peer is a worker's name and address.
@@ -284,7 +284,7 @@ type SessionState struct {
 	// more.
 	SendsNoMore bool `json:"sends_no_more,omitempty"`
 	// HoldBroken is when a source found its held tree thawed without a verdict, and froze it again. It is zero otherwise.
-	HoldBroken time.Time `json:"hold_broken,omitzero" since:"10"`
+	HoldBroken time.Time `json:"hold_broken,omitzero"`
 	// ReleasedAt is when a target's tree could run its first instruction, by the target's clock; zero after a restart
 	// of its worker.
 	ReleasedAt time.Time `json:"released_at,omitzero"`
@@ -292,7 +292,7 @@ type SessionState struct {
 	Alive      bool `json:"alive,omitempty"`
 	ExitSignal int  `json:"exit_signal,omitempty"`
 	// ExitCode is the root's exit code, or nil if it still runs or the code is unknown. Only 0 counts as a normal end.
-	ExitCode *int `json:"exit_code,omitempty" since:"2"`
+	ExitCode *int `json:"exit_code,omitempty"`
 	// NeverRan is true on a target whose tree has not executed an instruction and never will. In a cold move: whose
 	// program has not been reachable and never will be.
 	NeverRan bool `json:"never_ran,omitempty"`
@@ -300,11 +300,11 @@ type SessionState struct {
 	Filling *Filling `json:"filling,omitempty"`
 	// Unchanged is true on a target whose tree has ended, if neither that tree nor another member of its set has changed
 	// a file that outlasts it, or can still do so. False proves nothing.
-	Unchanged bool `json:"unchanged,omitempty" since:"10"`
+	Unchanged bool `json:"unchanged,omitempty"`
 	// Files says what a target has of the tree's files. It is "" until they are flushed, and if it has none of them.
-	Files FilesState `json:"files,omitempty" since:"10"`
+	Files FilesState `json:"files,omitempty"`
 	// Pause lists what this host has done while the tree was paused. It is empty after a restart of the worker.
-	Pause []PauseStep `json:"pause,omitempty" since:"9"`
+	Pause []PauseStep `json:"pause,omitempty"`
 }
 
 // FilesState says whether a target's files are fit to start the program on.
@@ -327,14 +327,14 @@ type Filling struct {
 	Done uint64 `json:"done"`
 	All  uint64 `json:"all"`
 	// Unsynced is true until the tree's files have been flushed to disk.
-	Unsynced bool `json:"unsynced,omitempty" since:"2"`
+	Unsynced bool `json:"unsynced,omitempty"`
 }
 
 // Progress is a source's view of its rounds.
 type Progress struct {
 	Tracker string `json:"tracker,omitempty"`
 	// DirtyBits says that a Tracker called "softdirty" reads the bits itself, and is not CRIU's pre-dump.
-	DirtyBits   bool   `json:"dirty_bits,omitempty" since:"9"`
+	DirtyBits   bool   `json:"dirty_bits,omitempty"`
 	Compression string `json:"compression,omitempty"`
 	Round       int    `json:"round"` // from 1; 0 before the first
 	PagesTotal  uint64 `json:"pages_total"`
@@ -354,18 +354,18 @@ type Progress struct {
 	// Note explains to the user why the cut-over goes ahead although it will exceed the budget. It is "" otherwise.
 	Note string `json:"note,omitempty"`
 	// Stranded counts the TCP connections that had not finished opening or closing at the freeze, and do not move.
-	Stranded int `json:"stranded,omitempty" since:"3"`
+	Stranded int `json:"stranded,omitempty"`
 	// Carried counts the TCP connections that drover has moved itself. CRIU has moved the others, which takes longer.
-	Carried int `json:"carried_connections,omitempty" since:"9"`
+	Carried int `json:"carried_connections,omitempty"`
 	// CarriedThreads and CarriedProcesses count those that drover has dumped itself. CRIU has dumped the others.
-	CarriedThreads   int `json:"carried_threads,omitempty" since:"9"`
-	CarriedProcesses int `json:"carried_processes,omitempty" since:"9"`
+	CarriedThreads   int `json:"carried_threads,omitempty"`
+	CarriedProcesses int `json:"carried_processes,omitempty"`
 	// CRIUTasks counts the threads and processes that CRIU has dumped, and CRIUReason tells a person why. A keeper of an
 	// earlier release reports neither.
-	CRIUTasks  int    `json:"criu_tasks,omitempty" since:"9"`
-	CRIUReason string `json:"criu_reason,omitempty" since:"9"`
+	CRIUTasks  int    `json:"criu_tasks,omitempty"`
+	CRIUReason string `json:"criu_reason,omitempty"`
 	// Waits is the reason for copying on after rounds have stopped helping. It has no code otherwise.
-	Waits    reason.Reason `json:"waits,omitzero" since:"2"`
+	Waits    reason.Reason `json:"waits,omitzero"`
 	TimeLeft time.Duration `json:"time_left_ns"`
 	Rounds   []Round       `json:"rounds,omitempty"`
 	Expected Expected      `json:"expected,omitzero"`  // the parts of BlackoutGuess
@@ -396,14 +396,14 @@ const (
 // Forecast predicts a migration from two real rounds, assuming that tree and link keep behaving the same.
 type Forecast struct {
 	Ends      string        `json:"ends"`
-	Blackout  time.Duration `json:"blackout_ns"`              // predicted when it cuts over or gives up
-	Rounds    int           `json:"rounds"`                   // in all
-	Took      time.Duration `json:"took_ns"`                  // up to the freeze
-	WireBytes uint64        `json:"wire_bytes"`               // in all
-	DirtyRate float64       `json:"dirty_rate"`               // pages a second
-	Rate      float64       `json:"rate"`                     // bytes a second on the wire
-	Throttle  int           `json:"throttle,omitempty"`       // the final throttle, in percent
-	File      string        `json:"file,omitempty" since:"2"` // the file that breaks the budget, if any
+	Blackout  time.Duration `json:"blackout_ns"`        // predicted when it cuts over or gives up
+	Rounds    int           `json:"rounds"`             // in all
+	Took      time.Duration `json:"took_ns"`            // up to the freeze
+	WireBytes uint64        `json:"wire_bytes"`         // in all
+	DirtyRate float64       `json:"dirty_rate"`         // pages a second
+	Rate      float64       `json:"rate"`               // bytes a second on the wire
+	Throttle  int           `json:"throttle,omitempty"` // the final throttle, in percent
+	File      string        `json:"file,omitempty"`     // the file that breaks the budget, if any
 }
 
 // Round is the report of one finished round; Final marks the pass in the freeze.
@@ -449,24 +449,24 @@ type Finding struct {
 	Detail  string `json:"detail"`
 	Flag    string `json:"flag,omitempty"` // with GO-WITH-FLAG
 	Mend    string `json:"mend,omitempty"` // how to fix a NO-GO or a warning
-	Grade   string `json:"grade,omitempty" since:"2"`
+	Grade   string `json:"grade,omitempty"`
 	// InPoints is true if the finding blocks only moves and not restore points, for example because it is about programs
 	// that restore points contain.
-	InPoints bool `json:"in_points,omitempty" since:"5"`
+	InPoints bool `json:"in_points,omitempty"`
 	// Resettable is true if the finding is about connections, and does not block a move that may reset them.
-	Resettable bool `json:"resettable,omitempty" since:"6"`
+	Resettable bool `json:"resettable,omitempty"`
 	// With names another workload. The source's finding does not block the move if that workload moves too. Either
 	// host's does not block restore points that are taken together with that workload's.
-	With string `json:"with,omitempty" since:"6"`
+	With string `json:"with,omitempty"`
 	// Live is true if the finding applies only to live moves, although other findings of its check apply to cold moves
 	// too.
-	Live bool `json:"live,omitempty" since:"7"`
+	Live bool `json:"live,omitempty"`
 	// Strands is true if the finding is about clients on other machines that would no longer reach the workload after a
 	// move. Without the grade Warning, they lose it only if the source is drained.
-	Strands bool `json:"strands,omitempty" since:"7"`
+	Strands bool `json:"strands,omitempty"`
 	// Decision is set if an operator may overrule this refusal. It has the form KIND:THING, and names the one thing that
 	// `drover update --accept` then records. See Decide.
-	Decision string `json:"decision,omitempty" since:"10"`
+	Decision string `json:"decision,omitempty"`
 }
 
 // Shown returns the verdict to display: "WARNING" for a finding with the grade Warning, and otherwise f.Verdict.

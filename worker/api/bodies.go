@@ -26,13 +26,13 @@ type (
 	}
 	copyCall struct {
 		Epoch     migration.Epoch `json:"epoch"`
-		KeepFiles bool            `json:"keep_files,omitempty" since:"2,needed"`
+		KeepFiles bool            `json:"keep_files,omitempty"`
 	}
 	imageCall struct {
 		Dir   string               `json:"dir"`
 		Final migration.FinalState `json:"final_state,omitempty"`
 		Epoch migration.Epoch      `json:"epoch,omitempty"`
-		Key   atrest.Secret        `json:"key,omitempty" since:"2"`
+		Key   atrest.Secret        `json:"key,omitempty"`
 	}
 	verdictCall struct {
 		Verdict migration.Verdict `json:"verdict,omitempty"`

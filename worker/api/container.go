@@ -25,48 +25,48 @@ type Container struct {
 
 	// Contents has a digest of all the files at each of Paths, UnitFiles and UnitPaths that must be equal on the target. It
 	// is "" if they cannot be compared. Only the doctor sets it.
-	Contents map[string]string `json:"contents,omitempty" since:"10"`
+	Contents map[string]string `json:"contents,omitempty"`
 
 	Unit      ContainerUnit `json:"unit,omitzero"`
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 
 	// FilesOnly says why the container cannot be dumped, or is "". Its restore points then have no processes.
-	FilesOnly string `json:"files_only,omitempty" since:"9"`
+	FilesOnly string `json:"files_only,omitempty"`
 
 	// Origin is the container's ID on its first host. It is set if the manager assigns a new ID on each host.
-	Origin string `json:"origin,omitempty" since:"8,needed"`
+	Origin string `json:"origin,omitempty"`
 
 	// Secrets maps the name of each of the container's secrets to a digest. For docker it maps the path of each file that
 	// moves with the container to a digest.
-	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
+	Secrets map[string]string `json:"secrets,omitempty"`
 
 	// Project is the name of its compose project. Images has the images that come with it, by the names that the project uses.
-	Project string           `json:"project,omitempty" since:"9"`
-	Images  map[string]Image `json:"images,omitempty" since:"9"`
+	Project string           `json:"project,omitempty"`
+	Images  map[string]Image `json:"images,omitempty"`
 
 	// ProjectVolumes says that its found volumes are not just its own named ones, in order. An earlier release could not move
 	// it on.
-	ProjectVolumes bool `json:"project_volumes,omitempty" since:"9,needed"`
+	ProjectVolumes bool `json:"project_volumes,omitempty"`
 
 	// CopyBytes has the size of each volume of workload.Pod.Copies, by its name in the pod.
-	CopyBytes map[string]int64 `json:"copy_bytes,omitempty" since:"9"`
+	CopyBytes map[string]int64 `json:"copy_bytes,omitempty"`
 	// EditedSubPaths lists where a pod's container has an earlier version of a ConfigMap's or a Secret's file mounted.
-	EditedSubPaths []string `json:"edited_subpaths,omitempty" since:"9,needed"`
+	EditedSubPaths []string `json:"edited_subpaths,omitempty"`
 
 	// Gateways are the host's addresses in the container's networks. Resolving lists the networks that provide DNS for
 	// container names.
-	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`
-	Resolving []string     `json:"resolving,omitempty" since:"6"`
+	Gateways  []netip.Addr `json:"gateways,omitempty"`
+	Resolving []string     `json:"resolving,omitempty"`
 
 	// Static lists those of its addresses that its user has chosen.
-	Static []netip.Addr `json:"static,omitempty" since:"9"`
+	Static []netip.Addr `json:"static,omitempty"`
 	// NetworkOf names the container whose network namespace it joins. JoinedAddress is that one's first IPv4 address.
-	NetworkOf     string `json:"network_of,omitempty" since:"9,needed"`
-	JoinedAddress string `json:"joined_address,omitempty" since:"9"`
+	NetworkOf     string `json:"network_of,omitempty"`
+	JoinedAddress string `json:"joined_address,omitempty"`
 
 	// Replaces lists the IDs of containers on the restoring host that this one may replace, if they have ended.
-	Replaces []string `json:"replaces,omitempty" since:"5"`
+	Replaces []string `json:"replaces,omitempty"`
 }
 
 // Image describes an image of containers.

@@ -16,7 +16,7 @@ type DrillRequest struct {
 	Probes []Probe `json:"probes,omitempty"` // none probes the TCP ports on which the copy listens
 	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration `json:"within_ns,omitempty"`
-	Key    atrest.Secret `json:"key,omitempty" since:"2"` // decrypts the point; see Protection
+	Key    atrest.Secret `json:"key,omitempty"` // decrypts the point; see Protection
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.
@@ -100,7 +100,7 @@ type DrillReport struct {
 	Error    string        `json:"error,omitempty"` // what would have failed
 	Next     string        `json:"next,omitempty"`  // how to fix it
 	// FilesOnly says that the point has no processes, and was only read. Error then says why, and nothing has failed.
-	FilesOnly bool `json:"files_only,omitempty" since:"9"`
+	FilesOnly bool `json:"files_only,omitempty"`
 }
 
 // ProbeResult is the result of one probe.

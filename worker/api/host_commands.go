@@ -35,10 +35,10 @@ type CommandState struct {
 	Log    string       `json:"log,omitempty"` // the host's file with all of the output
 	// Patched lists the packages that have changed since the command began, and may be truncated. Each line has the name,
 	// the old version and the new version; a missing version is "-". Packages is the total count.
-	Patched  string `json:"patched,omitempty" since:"7"`
-	Packages int    `json:"packages,omitempty" since:"7"`
+	Patched  string `json:"patched,omitempty"`
+	Packages int    `json:"packages,omitempty"`
 	// Shutdown says that a command that was killed was still running when its host began an orderly shutdown.
 	// HalfInstalled says that dpkg has not finished with a package after such a command.
-	Shutdown      bool `json:"shutdown,omitempty" since:"10"`
-	HalfInstalled bool `json:"half_installed,omitempty" since:"10"`
+	Shutdown      bool `json:"shutdown,omitempty"`
+	HalfInstalled bool `json:"half_installed,omitempty"`
 }

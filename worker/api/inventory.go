@@ -36,100 +36,100 @@ type Inventory struct {
 	StoppedPids []int `json:"stopped_pids,omitempty"`
 	// Paused says that drover has left the tree stopped, so that it has to arrive stopped. KeepStopped are then those of
 	// StoppedPids that `drover continue` leaves alone.
-	Paused      bool  `json:"left_stopped,omitempty" since:"7,needed"`
-	KeepStopped []int `json:"keep_stopped,omitempty" since:"7"`
+	Paused      bool  `json:"left_stopped,omitempty"`
+	KeepStopped []int `json:"keep_stopped,omitempty"`
 	// Started is Status.Started, which a live move keeps.
-	Started time.Time `json:"started,omitzero" since:"8"`
-	// Format is the newest format that the source reads and writes (compat.Format); 0 is the first release, which
+	Started time.Time `json:"started,omitzero"`
+	// Format is the newest format that the source reads and writes (protocol.Current); 0 is the first release, which
 	// compares no file's content.
-	Format int `json:"format,omitempty" since:"2"`
+	Format int `json:"format,omitempty"`
 	// Carried are the directories of the volumes that are carried, by their path on the host.
-	Carried map[string]Origin `json:"carried,omitempty" since:"2"`
+	Carried map[string]Origin `json:"carried,omitempty"`
 	// Weights is the disk usage in bytes of each copied volume, by host path. Dirty is their sum.
-	Weights  map[string]int64 `json:"weights,omitempty" since:"2"`
-	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 means equal to RSS
+	Weights  map[string]int64 `json:"weights,omitempty"`
+	Distinct int64            `json:"distinct,omitempty"` // workload.Memory.Distinct; 0 means equal to RSS
 	// Unit is the systemd service that the tree was adopted from. The target's systemd takes it over.
-	Unit string `json:"unit,omitempty" since:"3"`
+	Unit string `json:"unit,omitempty"`
 	// UnitOutline says what a target that lacks Unit, or has other files of it, needs to know.
-	UnitOutline UnitOutline `json:"unit_outline,omitzero" since:"10"`
+	UnitOutline UnitOutline `json:"unit_outline,omitzero"`
 	// Packages has the versions of the packages of its programs and its unit when it was started, by their names.
-	Packages map[string]string `json:"packages,omitempty" since:"10"`
+	Packages map[string]string `json:"packages,omitempty"`
 	// Boots is true if the source starts Unit at boot. The target will then do the same.
-	Boots bool `json:"boots,omitempty" since:"4"`
+	Boots bool `json:"boots,omitempty"`
 	// Hardening lists the sandboxing settings of Unit. DeniesWriteExec is set for a tree with MemoryDenyWriteExecute=. It
 	// prevents a move to a target of an older release, which would drop the restriction.
-	Hardening       []string `json:"hardening,omitempty" since:"6"`
-	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty" since:"6,needed"`
+	Hardening       []string `json:"hardening,omitempty"`
+	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty"`
 	// ARM64Registers is set on arm64. It prevents a live move to a target of an older release, which would lose the
 	// registers that CRIU does not save, and what the injector puts back.
-	ARM64Registers bool `json:"arm64_registers,omitempty" since:"9,needed"`
+	ARM64Registers bool `json:"arm64_registers,omitempty"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
-	Protected bool `json:"protected,omitempty" since:"3"`
+	Protected bool `json:"protected,omitempty"`
 	// Container is set if the tree is a container.
-	Container *Container `json:"container,omitempty" since:"3,needed"`
+	Container *Container `json:"container,omitempty"`
 	// Settings are what was set on the tree; Accounts are the source's names for its users and groups.
-	Settings Settings `json:"settings,omitzero" since:"3"`
-	Accounts Accounts `json:"accounts,omitzero" since:"3"`
+	Settings Settings `json:"settings,omitzero"`
+	Accounts Accounts `json:"accounts,omitzero"`
 	// Needs are kinds of memory that the tree has, or may have, and that older kernels lack.
-	Needs []string `json:"needs,omitempty" since:"2"`
+	Needs []string `json:"needs,omitempty"`
 	// Nameless are the paths that programs of the tree had before they were replaced or deleted.
-	Nameless []string `json:"nameless,omitempty" since:"3"`
+	Nameless []string `json:"nameless,omitempty"`
 	// Copies says that the tree cannot move without copies of its programs (package programs).
-	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
-	Root   *Root `json:"root,omitempty" since:"3"` // nil unless the root can be copied
+	Copies bool  `json:"programs_that_come_along,omitempty"`
+	Root   *Root `json:"root,omitempty"` // nil unless the root can be copied
 	// Lends has the meaning of Copies, for an adopted tree.
-	Lends bool `json:"programs_that_are_lent,omitempty" since:"6,needed"`
+	Lends bool `json:"programs_that_are_lent,omitempty"`
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
-	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
+	OwnRoot bool `json:"own_root,omitempty"`
 	// MappedLocks and Semaphores prevent a move to a target of an older release, which would lose POSIX locks on files
 	// that their holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
-	MappedLocks bool `json:"locks_on_mapped_files,omitempty" since:"4,needed"`
-	Semaphores  bool `json:"eventfd_semaphores,omitempty" since:"4,needed"`
+	MappedLocks bool `json:"locks_on_mapped_files,omitempty"`
+	Semaphores  bool `json:"eventfd_semaphores,omitempty"`
 	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
-	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
+	Mounts []string `json:"mounts,omitempty"`
 	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew. CutsServices
 	// prevents a move to a target of an older release, which cannot restore the tree without their connections and
 	// caches.
-	HostServices []string `json:"host_services,omitempty" since:"6"`
-	CutsServices bool     `json:"connections_to_host_services,omitempty" since:"6,needed"`
+	HostServices []string `json:"host_services,omitempty"`
+	CutsServices bool     `json:"connections_to_host_services,omitempty"`
 	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".
-	Terminals []string `json:"terminals,omitempty" since:"3"`
+	Terminals []string `json:"terminals,omitempty"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
-	Found []FoundVolume `json:"found,omitempty" since:"3"`
+	Found []FoundVolume `json:"found,omitempty"`
 	// Configuration is nil if the workload uses no configuration files of its host.
-	Configuration *Configuration `json:"configuration,omitempty" since:"6"`
+	Configuration *Configuration `json:"configuration,omitempty"`
 	// Attached outlines the workload's start files and jobs, as an attached.Bundle in JSON. Jobs names the jobs, and prevents
 	// a move to a target of an older release, on which they would not run.
-	Attached []byte   `json:"attached,omitempty" since:"9"`
-	Jobs     []string `json:"jobs_that_follow,omitempty" since:"9,needed"`
+	Attached []byte   `json:"attached,omitempty"`
+	Jobs     []string `json:"jobs_that_follow,omitempty"`
 	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
-	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
+	SingleFiles []string `json:"volumes_that_are_files,omitempty"`
 	// Links are the other paths by which the tree reaches its volumes. Access says who can reach the volumes.
-	Links  []VolumeLink `json:"links_to_volumes,omitempty" since:"10,needed"`
-	Access VolumeAccess `json:"access,omitzero" since:"10"`
+	Links  []VolumeLink `json:"links_to_volumes,omitempty"`
+	Access VolumeAccess `json:"access,omitzero"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
-	SetAddresses []string `json:"set_addresses,omitempty" since:"6"`
+	SetAddresses []string `json:"set_addresses,omitempty"`
 	// Uses names the workloads of its host of which the tree is a client. After names those whose units systemd starts
 	// before the tree's.
-	Uses  []string `json:"uses,omitempty" since:"9"`
-	After []string `json:"after,omitempty" since:"9"`
+	Uses  []string `json:"uses,omitempty"`
+	After []string `json:"after,omitempty"`
 	// Installed lists the files that a host needs of its own to start the workload again: its programs, and its unit if
 	// that is a package's. A coordinator sets MustRestart to have a target refuse if it lacks one of them, or a user.
-	Installed   []string `json:"installed,omitempty" since:"9"`
-	MustRestart bool     `json:"must_restart,omitempty" since:"9"`
+	Installed   []string `json:"installed,omitempty"`
+	MustRestart bool     `json:"must_restart,omitempty"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
-	Sockets []string `json:"sockets,omitempty" since:"3"`
+	Sockets []string `json:"sockets,omitempty"`
 	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as
 	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
-	Network         []byte   `json:"network,omitempty" since:"4,needed"`
-	NetworkSettings []string `json:"network_settings,omitempty" since:"4"`
+	Network         []byte   `json:"network,omitempty"`
+	NetworkSettings []string `json:"network_settings,omitempty"`
 	// OwnListeners are the listeners in the tree's own network namespace. ColdFindings are the source's findings that
 	// apply only to a cold move. Cold is true if this inventory is the result of ForCold.
-	OwnListeners []Listener `json:"own_listeners,omitempty" since:"7"`
-	ColdFindings []Finding  `json:"cold_findings,omitempty" since:"7"`
-	Cold         bool       `json:"cold,omitempty" since:"7,needed"`
+	OwnListeners []Listener `json:"own_listeners,omitempty"`
+	ColdFindings []Finding  `json:"cold_findings,omitempty"`
+	Cold         bool       `json:"cold,omitempty"`
 }
 
 // UnitOutline describes a service's unit on its source.
@@ -170,7 +170,7 @@ type CPU struct {
 	Model    string   `json:"model"`
 	Features []string `json:"features"` // /proc/cpuinfo's flags, sorted
 	// VectorBytes is the length of the SVE registers that a new program gets on arm64. It is 0 if unknown or absent.
-	VectorBytes int `json:"vector_bytes,omitempty" since:"9"`
+	VectorBytes int `json:"vector_bytes,omitempty"`
 }
 
 // Process is one process of a tree.
@@ -194,21 +194,21 @@ type File struct {
 	Mapped  bool   `json:"mapped,omitempty"`
 	Append  bool   `json:"append,omitempty"` // open for writing, or mapped shared and writable
 	// Grows is true if the file is only appended to.
-	Grows bool `json:"grows,omitempty" since:"2"`
+	Grows bool `json:"grows,omitempty"`
 	// Digest is the content digest (worker/internal/doctor/digest) of a regular file without a build-id. Unread is how many
 	// bytes remain to be hashed. Both are empty if the file could not be read.
-	Digest string `json:"digest,omitempty" since:"2"`
-	Unread int64  `json:"unread,omitempty" since:"2"`
+	Digest string `json:"digest,omitempty"`
+	Unread int64  `json:"unread,omitempty"`
 	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
-	Program bool `json:"program,omitempty" since:"3"`
-	Bound   bool `json:"bound,omitempty" since:"3"`
+	Program bool `json:"program,omitempty"`
+	Bound   bool `json:"bound,omitempty"`
 	// Lent has the meaning of Program, for an adopted tree. It is a separate field because a target of an older release
 	// does not know that an adopted tree can bring its programs.
-	Lent bool `json:"lent,omitempty" since:"6"`
+	Lent bool `json:"lent,omitempty"`
 	// InPoints is true if the tree's checkpoints and restore points have a copy of the file.
-	InPoints bool `json:"in_points,omitempty" since:"5"`
+	InPoints bool `json:"in_points,omitempty"`
 	// Origin is set for files that other hosts may see too.
-	Origin *Origin `json:"origin,omitempty" since:"2"`
+	Origin *Origin `json:"origin,omitempty"`
 }
 
 // Origin identifies a file in terms that are the same on every host that mounts its file system.
@@ -227,5 +227,5 @@ type Listener struct {
 	Address string `json:"address"`
 	Port    int    `json:"port"`
 	// Connected is true for a UDP socket that has a peer.
-	Connected bool `json:"connected,omitempty" since:"6"`
+	Connected bool `json:"connected,omitempty"`
 }

@@ -86,11 +86,11 @@ type OffsiteStatus struct {
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
 	// Unchecked is true if a verification that a user requested has failed, and none has succeeded since.
-	Unchecked bool `json:"unchecked,omitempty" since:"9"`
+	Unchecked bool `json:"unchecked,omitempty"`
 	// Damage describes an off-site point that cannot be read or may not be restorable.
 	Damage string `json:"damage,omitempty"`
 	// KeepsVersions is true if the bucket keeps versions of deleted objects, and has no lifecycle rule that expires them.
-	KeepsVersions bool `json:"keeps_versions,omitempty" since:"9"`
+	KeepsVersions bool `json:"keeps_versions,omitempty"`
 }
 
 // Copied says how many bytes of a point have been compared or copied.

@@ -34,15 +34,15 @@ type MoveOptions struct {
 	Deadline         time.Duration        `json:"deadline_ns,omitempty"`        // for the whole migration up to the verdict; default migration.DefaultDeadline
 	FreezeDeadline   time.Duration        `json:"freeze_deadline_ns,omitempty"` // from the freeze to the verdict; the default depends on the predicted blackout
 	// ResetConnections accepts that connections which cannot move are reset. The workload's spec may say so too.
-	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
+	ResetConnections bool `json:"reset_connections,omitempty"`
 	// Mode chooses between a live and a cold move.
-	Mode migration.Mode `json:"mode,omitempty" since:"7,needed"`
+	Mode migration.Mode `json:"mode,omitempty"`
 	// Clients says what becomes of a workload that would leave its clients behind. With "", the cluster's rule for
 	// unmanaged services decides.
-	Clients string `json:"clients,omitempty" since:"7"`
+	Clients string `json:"clients,omitempty"`
 	// Rank orders the members of a set in a cold move: a member starts after those of a lower rank, and stops before them.
 	// A coordinator sets it, from 1 up to the size of the set. It is 0 in all other moves.
-	Rank int `json:"rank,omitempty" since:"9,needed"`
+	Rank int `json:"rank,omitempty"`
 }
 
 // The values of MoveOptions.Clients.

@@ -50,7 +50,7 @@ type Disarmed struct {
 	Data     []DataSeen `json:"data,omitempty"`
 	Rearmed  bool       `json:"rearmed"` // the host may start it now
 	// With names the other workloads that the unit would start: the members of a compose project.
-	With []string `json:"with,omitempty" since:"9"`
+	With []string `json:"with,omitempty"`
 }
 
 // DataSeen is a directory of a service, and when a file in it last changed. Changed is zero if it is empty or missing.

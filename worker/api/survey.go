@@ -23,17 +23,17 @@ type Survey struct {
 	Parts      []Part            `json:"parts"`
 	Points     []KeptPoints      `json:"points"`
 	// Key is the host's public key, in authorized_keys form.
-	Key string `json:"key,omitempty" since:"5"`
+	Key string `json:"key,omitempty"`
 	// Sources are the hosts on which the newest points were taken, and Wrapped the points' keys; both by workload.
-	Sources map[string]string                `json:"sources,omitempty" since:"5"`
-	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
+	Sources map[string]string                `json:"sources,omitempty"`
+	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty"`
 	// Taking has the keys of the points that this host is ordered to take, by workload, even before the first.
-	Taking map[string]recoverykey.Wrapped `json:"taking,omitempty" since:"9"`
+	Taking map[string]recoverykey.Wrapped `json:"taking,omitempty"`
 	// TreeEpochs has, by workload, the epoch of each ended or fenced tree that is older than its status says. A status's
 	// epoch also rises when the tree moves away and when an order is withdrawn.
-	TreeEpochs map[string]migration.Epoch `json:"tree_epochs,omitempty" since:"9"`
+	TreeEpochs map[string]migration.Epoch `json:"tree_epochs,omitempty"`
 	// Routes has the cluster's networks as the host knows them, their version, and the host's own end of the tunnel.
-	Routes routes.View `json:"routes,omitzero" since:"9"`
+	Routes routes.View `json:"routes,omitzero"`
 }
 
 // Part is a host's part in a migration.

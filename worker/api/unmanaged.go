@@ -26,8 +26,8 @@ type Service struct {
 	// Find identifies the service in a spec that adopts it. It is zero if drover has no driver for the service.
 	Find workload.Find `json:"find,omitzero"`
 	// Project is the compose project of a container, and Published are the host's ports that lead to such a container.
-	Project   string           `json:"project,omitempty" since:"9"`
-	Published []netip.AddrPort `json:"published,omitempty" since:"9"`
+	Project   string           `json:"project,omitempty"`
+	Published []netip.AddrPort `json:"published,omitempty"`
 }
 
 // Examined is the doctor's inspection of one tree that is not adopted.

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,7 +10,6 @@ import (
 
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -79,8 +77,6 @@ func (f *logFollower) run(ctx context.Context) error {
 		}
 		now, gone := f.node.Workload(f.on.Name)
 		switch {
-		case errors.Is(err, compat.ErrOlder):
-			return f.copyPlain(ctx)
 		case gone != nil || now.First != f.on.First: // it was removed
 			return err
 		case f.displaced(now):
@@ -267,33 +263,4 @@ func (f *logFollower) wait(ctx context.Context, now record.Workload, err error) 
 	case <-time.After(logRetry):
 	}
 	return nil
-}
-
-// copyPlain copies from a host whose release sends no offsets. Such output cannot be resumed on another host.
-func (f *logFollower) copyPlain(ctx context.Context) error {
-	again := func(host string) error {
-		return f.note("%s is on %s, and %s runs an older release, whose output cannot be followed over a move: repeat the command", f.on.Name, f.on.Owner, host)
-	}
-	if len(f.opts.From) > 0 {
-		return again(f.on.Owner)
-	}
-	h, err := f.node.Host(f.on.Owner)
-	if err != nil {
-		return err
-	}
-	opts := f.opts
-	opts.Pieces = false
-	err = f.fleet.Worker(h).Logs(ctx, f.on.Name, opts, unplaced{f})
-	if now, e := f.node.Workload(f.on.Name); e == nil && f.displaced(now) {
-		f.on = now
-		return again(h.Name)
-	}
-	return err
-}
-
-// unplaced forwards output whose offset is unknown.
-type unplaced struct{ *logFollower }
-
-func (u unplaced) Write(b []byte) (int, error) {
-	return len(b), u.write(workerapi.Piece{Stream: "stdout", At: -1, Data: b})
 }

@@ -11,7 +11,6 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
@@ -60,7 +59,7 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 	}
 	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin) // the caller may have gone: the record must know all the same
 	defer cancel()
-	lives, err := l.settle(again, w, !base.Unsure(failed) || errors.Is(failed, compat.ErrOlder))
+	lives, err := l.settle(again, w, !base.Unsure(failed))
 	switch {
 	case err != nil:
 		return api.Workload{}, errs.New(errs.Unavailable, "host %s did not say whether it could %s %s: %w", w.Owner, what, w.Name, failed).

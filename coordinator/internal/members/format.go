@@ -6,8 +6,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 )
 
@@ -40,9 +40,9 @@ func (mb *Members) raiseFormatOnce(ctx context.Context) error {
 // commonFormat returns the newest format that every coordinator reads, and the coordinators that lag behind another. It
 // returns format 0 if one does not answer, because that one may run any release.
 func commonFormat(members []api.CoordinatorState) (format int, older []string) {
-	newest, all := compat.First, compat.Format
+	newest, all := 1, protocol.Current
 	for _, m := range members {
-		newest, all = max(newest, m.Reads), min(all, max(m.Reads, compat.First))
+		newest, all = max(newest, m.Reads), min(all, max(m.Reads, 1))
 	}
 	for _, m := range members {
 		switch {
@@ -57,9 +57,9 @@ func commonFormat(members []api.CoordinatorState) (format int, older []string) {
 
 // mayRead refuses a coordinator that could not read the record.
 func (mb *Members) mayRead(req api.JoinRequest) error {
-	if now := mb.node.Format(); max(req.Reads, compat.First) < now {
+	if now := mb.node.Format(); max(req.Reads, 1) < now {
 		return errs.New(errs.Refused, "%s cannot join: its release of drover reads the record up to format %d, the record has format %d",
-			req.Name, max(req.Reads, compat.First), now).WithNext("install the release that the other coordinators run on %s", req.Name)
+			req.Name, max(req.Reads, 1), now).WithNext("install the release that the other coordinators run on %s", req.Name)
 	}
 	return nil
 }

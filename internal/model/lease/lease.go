@@ -47,7 +47,7 @@ type Lease struct {
 	// Watchdog is the timeout of the host's watchdog, 0 if it uses none.
 	Watchdog time.Duration `json:"watchdog_ns,omitempty"`
 	// Guarantors is nil if only a leader renews the lease. The lease gets a new ID whenever its hosts change.
-	Guarantors *Guarantors `json:"guarantors,omitempty" since:"10"`
+	Guarantors *Guarantors `json:"guarantors,omitempty"`
 }
 
 // Wait returns how long after the last grant the tree has surely stopped. It allows for two clocks whose rates differ
@@ -90,8 +90,8 @@ type Reply map[string]Answer
 type Answer struct {
 	ID       uint64        `json:"id,omitempty"`
 	For      time.Duration `json:"for_ns,omitempty"`
-	Released bool          `json:"released,omitempty"`            // the record has no lease any more, and the tree is this host's
-	Fallback *Fallback     `json:"fallback,omitempty" since:"10"` // nil if the lease has no guarantors
+	Released bool          `json:"released,omitempty"` // the record has no lease any more, and the tree is this host's
+	Fallback *Fallback     `json:"fallback,omitempty"` // nil if the lease has no guarantors
 }
 
 // Held is a host's view of a lease. The zero Held means no lease.

@@ -34,7 +34,7 @@ type Pod struct {
 	// Claims name the pod's writable volumes that every node sees.
 	Claims []string `json:"claims,omitempty"`
 	// Copies are the pod's volumes that only one node can mount. The first container copies them.
-	Copies []PodCopy `json:"copies,omitempty" since:"9,needed"`
+	Copies []PodCopy `json:"copies,omitempty"`
 	// Relay makes the source pass its TCP connections on to the replacement. Otherwise they are reset.
 	Relay  bool   `json:"relay,omitempty"`
 	Probes Probes `json:"probes,omitzero"`

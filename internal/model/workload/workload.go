@@ -36,7 +36,7 @@ type Spec struct {
 
 	// UserName is User as it was given, if it contained a user or group name. The host that starts the tree sets it,
 	// and replaces the names in User by their numbers there.
-	UserName string `json:"user_name,omitempty" since:"4"`
+	UserName string `json:"user_name,omitempty"`
 
 	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its
 	// own, with this address on eth0. Kind adopt: an address that the host holds for the tree. "" means the host's network
@@ -46,50 +46,50 @@ type Spec struct {
 	Link    string `json:"link,omitempty"`    // the host's interface the address lives on; default: the one with an address in the same subnet
 	// Network names the cluster network that Address is in, as a single address: "10.88.0.5/32". If Address is "", the
 	// record chooses one.
-	Network string `json:"network,omitempty" since:"8,needed"`
+	Network string `json:"network,omitempty"`
 	// Publish (kind run, with a Network) are the ports of all hosts that lead to the workload.
-	Publish []Port `json:"publish,omitempty" since:"8,needed"`
+	Publish []Port `json:"publish,omitempty"`
 
 	Volumes []Volume `json:"volumes,omitempty"` // discovered volumes come last
 	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
-	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
+	FindVolumes bool `json:"find_volumes,omitempty"`
 
 	// Jobs names the timer, socket and path units and the cron entries that follow the workload, besides those that its host
 	// finds. An entry that ends in JobStays keeps a job from following.
-	Jobs []string `json:"jobs,omitempty" since:"9,needed"`
+	Jobs []string `json:"jobs,omitempty"`
 
 	// Accepted lists the operator's decisions, each about one finding that would otherwise refuse a move or a protection.
-	Accepted []string `json:"accepted,omitempty" since:"10,needed"`
+	Accepted []string `json:"accepted,omitempty"`
 
 	// ResetConnections lets every move reset the connections that cannot move with the tree.
-	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
+	ResetConnections bool `json:"reset_connections,omitempty"`
 	// Fallback says what a drain does if the workload cannot move live.
-	Fallback Fallback `json:"fallback,omitempty" since:"7,needed"`
+	Fallback Fallback `json:"fallback,omitempty"`
 
 	// Init (kind run) starts the command under drover's init, which reaps orphans and forwards signals.
-	Init bool `json:"init,omitempty" since:"2"`
+	Init bool `json:"init,omitempty"`
 	// NoIOUring (kind run) disables io_uring, because a tree with a ring cannot be dumped.
-	NoIOUring bool `json:"no_io_uring,omitempty" since:"3"`
+	NoIOUring bool `json:"no_io_uring,omitempty"`
 
 	// Tmp and Run (kind run) select the tree's /tmp and /run. See SeesMounts.
-	Tmp Whose `json:"tmp,omitempty" since:"3"`
-	Run Whose `json:"run,omitempty" since:"3"`
+	Tmp Whose `json:"tmp,omitempty"`
+	Run Whose `json:"run,omitempty"`
 
 	// Limits (kind run) are the initial limits. A move carries the cgroup's current ones.
-	Limits Limits `json:"limits,omitzero" since:"3,needed"`
+	Limits Limits `json:"limits,omitzero"`
 
 	// Restart (kind run) says when drover starts the command again.
-	Restart Restart `json:"restart,omitempty" since:"4,needed"`
+	Restart Restart `json:"restart,omitempty"`
 	// Resolved (kind run) is set by the host that first starts the tree, if it has an image or a named user.
-	Resolved *Resolved `json:"resolved,omitempty" since:"4"`
+	Resolved *Resolved `json:"resolved,omitempty"`
 
 	// Find names an adopted tree: exactly one of its fields is set.
 	Find Find `json:"find,omitzero"`
 	// Pod is set for a container of a pod.
-	Pod *Pod `json:"pod,omitempty" since:"8,needed"`
+	Pod *Pod `json:"pod,omitempty"`
 
 	// Revision rises with each update, which keeps the epoch. The leader sets it, and an older worker drops it.
-	Revision uint64 `json:"revision,omitempty" since:"9"`
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // Unresolved returns the spec without what its first host has looked up.
@@ -104,9 +104,9 @@ type Volume struct {
 	Inside string `json:"inside"`           // absolute, below the root
 	Shared bool   `json:"shared,omitempty"` // true: every host sees the same files (NFS, …), nothing is carried; false: carried with the tree
 	// Found marks a discovered directory. It is not mounted; the tree sees it at the host's path.
-	Found bool `json:"found,omitempty" since:"3,needed"`
+	Found bool `json:"found,omitempty"`
 	// ReadOnly keeps the tree from writing through its mount. Its host can still change the files.
-	ReadOnly bool `json:"read_only,omitempty" since:"9,needed"`
+	ReadOnly bool `json:"read_only,omitempty"`
 }
 
 // Shared returns the directories of the volumes whose files every host sees. Of a pod it returns their names.
@@ -144,7 +144,7 @@ type Find struct {
 	Cgroup string `json:"cgroup,omitempty"` // cgroup v2 path below the mount point; its topmost process is the root
 	Unit   string `json:"unit,omitempty"`   // systemd unit
 	// Container has the form manager:name or manager:id, such as "podman:web".
-	Container string `json:"container,omitempty" since:"3,needed"`
+	Container string `json:"container,omitempty"`
 }
 
 // State is a workload's state on its host.
@@ -171,8 +171,8 @@ type Status struct {
 	Pid       int             `json:"pid,omitempty"`       // the root's pid as the host sees it
 	Processes int             `json:"processes,omitempty"` // of the tree, zombies included
 	Threads   int             `json:"threads,omitempty"`
-	RSS       int64           `json:"rss,omitempty"`             // Memory.Distinct
-	Apart     int64           `json:"apart,omitempty" since:"2"` // Memory.Apart
+	RSS       int64           `json:"rss,omitempty"`   // Memory.Distinct
+	Apart     int64           `json:"apart,omitempty"` // Memory.Apart
 	Cgroup    string          `json:"cgroup,omitempty"`
 	Migration migration.ID    `json:"migration,omitempty"` // the migration it is part of
 	ExitCode  *int            `json:"exit_code,omitempty"` // state exited: 0..255
@@ -180,7 +180,7 @@ type Status struct {
 	Started   time.Time       `json:"started,omitzero"`
 	Exited    time.Time       `json:"exited,omitzero"`
 	// CPU is the tree's CPU usage during the last seconds, in per cent of one processor. An older worker reports none.
-	CPU int `json:"cpu_percent,omitempty" since:"8"`
+	CPU int `json:"cpu_percent,omitempty"`
 	// KeepStopped lists the processes that were already stopped when the whole tree was stopped, by their pids in the
 	// tree's namespace.
 	KeepStopped []int `json:"-"`
@@ -188,39 +188,39 @@ type Status struct {
 	Unit string `json:"-"`
 	// Trouble describes a problem with the tree that its host keeps retrying, or is "".
 	Trouble      string    `json:"trouble,omitempty"`
-	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when it was first seen since the worker started
+	TroubleSince time.Time `json:"trouble_since,omitzero"` // when it was first seen since the worker started
 	// Filling says that a recovered tree runs, but does not have all its memory yet. The tree is lost if the remaining
 	// memory cannot be read.
-	Filling bool `json:"filling,omitempty" since:"5"`
+	Filling bool `json:"filling,omitempty"`
 	// Root is the directory on its host that has the tree's own copy of its root file system, "" if it has none.
-	Root string `json:"root,omitempty" since:"3"`
+	Root string `json:"root,omitempty"`
 	// Points is the status of restore points, or nil if none are taken.
-	Points *Points `json:"points,omitempty" since:"2"`
+	Points *Points `json:"points,omitempty"`
 	// Pinned is set if the service is kept from starting at boot because the workload is protected.
-	Pinned bool `json:"pinned,omitempty" since:"3"`
+	Pinned bool `json:"pinned,omitempty"`
 	// OutputHeld says that the workload's outgoing packets are held back until a restore point covers them.
-	OutputHeld bool `json:"output_held,omitempty" since:"3"`
+	OutputHeld bool `json:"output_held,omitempty"`
 	// Abandoned is set for a migration's source whose workload has moved on to a later epoch without it. A rollback
 	// then fences the tree instead of resuming it.
-	Abandoned bool `json:"abandoned,omitempty" since:"3"`
+	Abandoned bool `json:"abandoned,omitempty"`
 	// KeptUntil is set for a fenced tree that a move has kept because its copy on the target died. It is removed then.
-	KeptUntil time.Time `json:"kept_until,omitzero" since:"10"`
+	KeptUntil time.Time `json:"kept_until,omitzero"`
 	// Restartable is set if the tree has ended and its host is free to start another.
-	Restartable bool `json:"restartable,omitempty" since:"3"`
+	Restartable bool `json:"restartable,omitempty"`
 	// End says how the tree has ended, and Last how the one before it did. An older worker reports neither.
-	End  *End `json:"end,omitempty" since:"4"`
-	Last *End `json:"last,omitempty" since:"4"`
+	End  *End `json:"end,omitempty"`
+	Last *End `json:"last,omitempty"`
 	// AsksToStart is set after a boot, if the workload is to start as soon as the record confirms its owner.
-	AsksToStart bool `json:"asks_to_start,omitempty" since:"4"`
+	AsksToStart bool `json:"asks_to_start,omitempty"`
 	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version. An
 	// older worker reports none.
-	Stale []string `json:"stale,omitempty" since:"7"`
+	Stale []string `json:"stale,omitempty"`
 	// Jobs names the jobs that follow the workload.
-	Jobs []string `json:"jobs,omitempty" since:"9"`
+	Jobs []string `json:"jobs,omitempty"`
 	// Project is set for a container of a compose project.
-	Project *Project `json:"project,omitempty" since:"9"`
+	Project *Project `json:"project,omitempty"`
 	// Notes are the host's findings about a workload that it has just started.
-	Notes []string `json:"notes,omitempty" since:"2"`
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Points is the owner's report on a protected workload's restore points.
@@ -231,17 +231,17 @@ type Points struct {
 	Pause  time.Duration `json:"pause_ns,omitempty"` // how long the newest point paused the tree
 	Sent   int64         `json:"sent,omitempty"`     // bytes, of changes
 	// Stops counts how often the tracker has held up a process in the rounds of that point, for Stopped in all.
-	Stops   int           `json:"stops,omitempty" since:"9"`
-	Stopped time.Duration `json:"stopped_ns,omitempty" since:"9"`
+	Stops   int           `json:"stops,omitempty"`
+	Stopped time.Duration `json:"stopped_ns,omitempty"`
 	// Late explains why a newer point is overdue, or is "".
 	Late string `json:"late,omitempty"`
 	// Covered says that the newest point includes the workload's connections, and reflects everything that their peers
 	// have received.
-	Covered bool `json:"covered,omitempty" since:"3"`
+	Covered bool `json:"covered,omitempty"`
 	// Order is the number of the coordinators' order under which the host takes restore points.
-	Order uint64 `json:"order,omitempty" since:"5"`
+	Order uint64 `json:"order,omitempty"`
 	// Failing has the hosts of the order that did not store the last point that was offered to them.
-	Failing map[string]Failures `json:"failing,omitempty" since:"5"`
+	Failing map[string]Failures `json:"failing,omitempty"`
 }
 
 // Failures says how many points in a row a host has not stored, and why it did not store the last.

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"testing"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -28,7 +27,7 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 			t.Errorf("beta has %q", got)
 		}
 	}
-	if f.format > compat.First {
+	if f.format > 1 {
 		moves()
 		return func() {}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
@@ -104,7 +104,7 @@ func (s *site) moveBetweenReleases(t *testing.T, v *service) {
 func (s *site) finishUpgrade(t *testing.T) {
 	t.Helper()
 	fixture.Await(t, s.Cluster, "the record's format rises", (*client.Client).Cluster, func(c api.ClusterStatus) bool {
-		return c.Format == compat.Format
+		return c.Format == protocol.Current
 	})
 	if !t.Failed() {
 		s.VouchForRecoveryKey(t)

@@ -9,11 +9,11 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/releases"
 	"drover/internal/testseed"
 	"drover/testenv/host"
@@ -73,7 +73,7 @@ func coordinatorsFirst(t *testing.T, commits []string) {
 		if now := f.status(t).Format; now != f.format {
 			t.Errorf("the record has format %d, which vesta cannot read", now)
 		}
-		behind := f.format < compat.Format
+		behind := f.format < protocol.Current
 		older := reason.Find(f.status(t).Reasons, reason.OlderRelease)
 		if said := f.ask(t, present, "status"); strings.Contains(older.Text, "vesta") != behind || !strings.Contains(said, older.Text) {
 			t.Errorf("vesta reads format %d, the reason is %+v, and drover status says:\n%s", f.format, older, said)
@@ -111,7 +111,7 @@ func TestWorkersAreUpgradedFirst(t *testing.T) {
 		f.serves(t)
 		f.move(t, present, "a", "beta")
 		f.move(t, f.old, "b", "alpha")
-		if f.format > compat.First {
+		if f.format > 1 {
 			f.drills(t, "a", "b")
 		}
 		f.restart(t, "alpha", f.old) // back to the old release, and on, with keepers of the present one
@@ -251,9 +251,9 @@ func (f *fleet) drains(t *testing.T, v version, worker string) {
 func (f *fleet) rises(t *testing.T) {
 	t.Helper()
 	fixture.Await(t, f.Cluster, "the record's format rises", (*client.Client).Cluster, func(s api.ClusterStatus) bool {
-		return s.Format == compat.Format
+		return s.Format == protocol.Current
 	})
-	f.stage(t, "the record has format %d", compat.Format)
+	f.stage(t, "the record has format %d", protocol.Current)
 }
 
 // shutsOutTheOld fails the test unless coordinators of the old release are kept out: one that wants to join is refused, and one that is put

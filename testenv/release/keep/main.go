@@ -19,7 +19,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/releases"
 	"drover/testenv/cluster"
@@ -131,7 +130,7 @@ func (k *keeper) clusters(ctx context.Context, names []string) error {
 }
 
 // first reports whether the release is the first one, which lacks what features.go uses.
-func (k *keeper) first() bool { return k.release.Format == compat.First }
+func (k *keeper) first() bool { return k.release.Format == 1 }
 
 // hidePaths has the hosts reach the test bed through a link. CRIU's images hold the mount options of a host's root,
 // which name the bed's folders.

@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/model/lease"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 )
 
 func TestAnOutageOfTheCoordinatorsFreezesNothing(t *testing.T) {
 	for seed := range uint64(30) {
 		w := newWorld(t, seed, workload.Spec{Name: name}, nil, map[string]int{})
-		w.calm, w.record.Format = true, compat.Format
+		w.calm, w.record.Format = true, protocol.Current
 		w.pointHosts = [][]string{{"beta"}, {"beta", "gamma"}}[seed%2]
 		w.after(2*w.length, func() { w.stopCoordinators(8 * w.length) })
 		w.after(4*w.length, w.host("beta").restartWorker)

@@ -13,10 +13,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/model/lease"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 )
 
 var (
@@ -87,7 +87,7 @@ func newWorld(t *testing.T, seed uint64, spec workload.Spec, faults []fault, tri
 	w.spec, w.faults = spec, faults
 	w.record.Format, w.wall, w.length = 3, time.Unix(1e9, 0), lengths[w.IntN(len(lengths))]
 	if w.isService() || w.IntN(4) > 0 {
-		w.record.Format = compat.Format
+		w.record.Format = protocol.Current
 		w.drawPointHosts()
 	}
 	for _, called := range []string{"alpha", "beta", "gamma"} {

@@ -12,11 +12,11 @@ import (
 
 	"drover/coordinator/drive"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 )
 
 var (
@@ -76,7 +76,7 @@ func TestWhateverGoesWrongAllOfASetMoveOrNone(t *testing.T) {
 
 func newWorld(seed uint64) *world {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_000_000_000, 0).UTC(), state: record.New()}
-	w.state.Format, w.faults = compat.Format, []int{0, 5, 20, 60}[w.IntN(4)]
+	w.state.Format, w.faults = protocol.Current, []int{0, 5, 20, 60}[w.IntN(4)]
 	w.hosts = map[migration.Role]*host{migration.Source: {name: "a"}, migration.Target: {name: "b"}}
 	w.state.Hosts["a"], w.state.Hosts["b"] = record.Host{Name: "a"}, record.Host{Name: "b"}
 	var all []record.Admit

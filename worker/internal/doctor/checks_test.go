@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/files"
 	"drover/worker/internal/doctor/machine"
@@ -24,7 +24,7 @@ const libc = "/usr/lib/x86_64-linux-gnu/libc.so.6"
 // tree is an inventory that fits the host of fitting.
 func tree(change ...func(*workerapi.Inventory)) workerapi.Inventory {
 	inv := workerapi.Inventory{
-		Format: compat.Format, Workload: "redis", Host: "alpha", Spec: workload.Spec{Name: "redis", Kind: workload.Adopt},
+		Format: protocol.Current, Workload: "redis", Host: "alpha", Spec: workload.Spec{Name: "redis", Kind: workload.Adopt},
 		Engine:    engine.Features{Version: "4.2.1", Kernel: "6.12.41+deb13-amd64"},
 		CPU:       workerapi.CPU{Features: []string{"avx2", "erms", "sse2"}},
 		Processes: []workerapi.Process{{Pid: 700, TIDs: []int{700, 701}, UID: 100, Comm: "redis-server", Caps: 1 << 21}},

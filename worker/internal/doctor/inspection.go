@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/descriptors"
@@ -99,7 +99,7 @@ func (in *inspection) survey(ctx context.Context, t engine.Tree, epoch migration
 	spec := in.tree.Spec
 	in.tree.Findings.Host = facts.Name
 	in.tree.Inv = workerapi.Inventory{
-		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.ReadCPU(), Format: compat.Format,
+		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.ReadCPU(), Format: protocol.Current,
 	}
 	return errs.Wrap(in.gather(ctx, t), "look at service %s (pid %d)", spec.Name, t.Pid)
 }

@@ -1,18 +1,15 @@
 package doctor
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/compat"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/machine"
@@ -38,24 +35,6 @@ func TestATreeNeedsLinux63OnlyForWhatItHas(t *testing.T) {
 		in.tree.IsService, in.tree.Inv.DeniesWriteExec, in.tree.Inv.Engine.Kernel = true, true, "6.3" // its unit has the setting
 		if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || !slices.Equal(in.tree.Inv.Needs, want) {
 			t.Errorf("%s: it needs %v, %v", what, in.tree.Inv.Needs, err)
-		}
-	}
-}
-
-func TestAnOlderTargetIsRefusedOnlyALiveMoveOnARM64(t *testing.T) {
-	const older = 8 // the format of 0.3.0
-	tree, _ := victim(t, "nothing")
-	spec := adopted()
-	inv, err := doctorOf(here, workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: tree.Pid}).Inspect(t.Context(), spec.Name)
-	if err != nil || inv.ARM64Registers != (runtime.GOARCH == "arm64") {
-		t.Fatalf("on %s the inventory has ARM64Registers %t: %v", runtime.GOARCH, inv.ARM64Registers, err)
-	}
-	for _, inv.ARM64Registers = range []bool{false, true} {
-		if _, err := compat.At(inv, older); errors.Is(err, compat.ErrOlder) != inv.ARM64Registers {
-			t.Errorf("a live move, on arm64 %t: %v", inv.ARM64Registers, err)
-		}
-		if _, err := compat.At(inv.ForCold(), older); err != nil {
-			t.Errorf("a cold move, on arm64 %t: %v", inv.ARM64Registers, err)
 		}
 	}
 }

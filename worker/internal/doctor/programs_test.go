@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/compat"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -27,21 +26,6 @@ func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
 		dst.CheckFiles(f, workerapi.Inventory{Format: 6, Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}})
 		if got, ok := find(f.List, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
 			t.Errorf("%+v: %+v", c, f.List)
-		}
-	}
-}
-
-func TestAnEarlierReleaseIsNotOfferedWhatItWouldLose(t *testing.T) {
-	for _, c := range []struct {
-		inv     workerapi.Inventory
-		refused bool
-	}{
-		{workerapi.Inventory{Copies: true}, true},
-		{workerapi.Inventory{Root: &workerapi.Root{}, OwnRoot: true}, true},
-		{workerapi.Inventory{Root: &workerapi.Root{}, Nameless: []string{"/bin/sh"}}, false},
-	} {
-		if _, err := compat.At(c.inv, 2); (err != nil) != c.refused {
-			t.Errorf("%+v: %v", c.inv, err)
 		}
 	}
 }

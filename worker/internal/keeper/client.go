@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
@@ -97,7 +96,7 @@ func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, e
 		return nil, 0, errs.New(errs.Unavailable, "the keeper in %s sent no greeting: %w", c.Dir, err)
 	}
 	_ = conn.SetReadDeadline(time.Time{})
-	return conn, max(g.Format, compat.First), nil
+	return conn, max(g.Format, 1), nil
 }
 
 func (c *Client) call(ctx context.Context, op string, body any, files []*os.File, result any) error {
@@ -109,23 +108,16 @@ type callback func(ctx context.Context, early bool) (any, error)
 
 // callAsking makes one call. asked handles the keeper's callbacks; nil just acknowledges them.
 func (c *Client) callAsking(ctx context.Context, op string, body any, files []*os.File, asked callback, result any) error {
-	conn, format, err := c.connect(ctx)
+	conn, _, err := c.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if body, err = compat.At(body, format); err != nil {
-		return errs.New(errs.Unavailable, "ask the service's keeper to %s: %w", op, err).
-			WithNext("give it a new keeper: move the service to another host, or restart it with `drover restart SERVICE`")
-	}
 	b, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	r, err := compat.At(request{Op: op, Body: b, Move: c.Move}, format)
-	if err != nil {
-		return err
-	}
+	r := request{Op: op, Body: b, Move: c.Move}
 	if err := send(conn, r, files...); err != nil {
 		return errs.New(errs.Unavailable, "ask the keeper to %s: %w", op, err)
 	}

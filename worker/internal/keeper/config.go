@@ -20,7 +20,7 @@ type Config struct {
 	// Names is the path of the network namespace in which the keeper forwards DNS queries, or "" for none.
 	Names string `json:"names,omitempty"`
 	// Cluster is the file with the names of the workloads in cluster networks, if the tree is one of them.
-	Cluster string `json:"cluster,omitempty" since:"8"`
+	Cluster string `json:"cluster,omitempty"`
 	CRIU    string `json:"criu,omitempty"` // path of criu, "" looks in PATH
 	Debug   bool   `json:"debug,omitempty"`
 	// Apart gives the keeper IPC and UTS namespaces of its own, and keeps it and its tree from signalling others.

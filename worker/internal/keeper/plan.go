@@ -18,15 +18,15 @@ type Launch struct {
 	Spec    workload.Spec `json:"spec"`
 	Output  string        `json:"output"` // host directory with the files stdout and stderr
 	Volumes []Mount       `json:"volumes,omitempty"`
-	Mounts  []string      `json:"mounts,omitempty" since:"3"` // host mounts shown at the same path, outermost first
-	Groups  []int         `json:"groups,omitempty" since:"4"` // supplementary
+	Mounts  []string      `json:"mounts,omitempty"` // host mounts shown at the same path, outermost first
+	Groups  []int         `json:"groups,omitempty"` // supplementary
 }
 
 // Mount is a host directory and where the tree sees it.
 type Mount struct {
 	Host     string `json:"host"`
 	Inside   string `json:"inside"`
-	ReadOnly bool   `json:"read_only,omitempty" since:"9,needed"`
+	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
 // plan is what the setup stage gets from the keeper: a Launch with everything resolved.

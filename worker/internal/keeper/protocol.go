@@ -59,20 +59,20 @@ type greeting struct {
 	Version  int    `json:"version"`
 	Workload string `json:"workload"`
 	Pid      int    `json:"pid"`              // the keeper's own
-	Format   int    `json:"format,omitempty"` // its compat.Format; 0 in the first release
+	Format   int    `json:"format,omitempty"` // its protocol.Current; 0 in the first release
 }
 
 // request is one call. The type of Body depends on Op.
 type request struct {
 	Op   string          `json:"op"`
 	Body json.RawMessage `json:"body,omitempty"`
-	Move migration.ID    `json:"move,omitempty" since:"10"` // Client.Move
+	Move migration.ID    `json:"move,omitempty"` // Client.Move
 }
 
 // answer ends a call or, with Asks, calls back: before or at a dump's freeze, or when a restore is ready.
 type answer struct {
 	Asks  bool            `json:"asks,omitempty"`
-	Early bool            `json:"early,omitempty" since:"3"` // the callback is the one before the freeze
+	Early bool            `json:"early,omitempty"` // the callback is the one before the freeze
 	Error *wireError      `json:"error,omitempty"`
 	Body  json.RawMessage `json:"body,omitempty"`
 }
@@ -94,8 +94,8 @@ type (
 	dumpBody struct {
 		Request dumpRequest `json:"request"`
 		Pages   bool        `json:"pages"`
-		Ask     bool        `json:"ask"`                       // call back at the freeze
-		Early   bool        `json:"early,omitempty" since:"3"` // call back before the freeze
+		Ask     bool        `json:"ask"`             // call back at the freeze
+		Early   bool        `json:"early,omitempty"` // call back before the freeze
 	}
 	restoreBody struct {
 		Request engine.RestoreRequest `json:"request"`
@@ -204,7 +204,7 @@ type dumpRequest struct {
 	FinalState migration.FinalState `json:"final_state"`
 	Parent     string               `json:"parent"`
 	Lazy       bool                 `json:"lazy,omitempty"`
-	LazyShared bool                 `json:"lazy_shared,omitempty" since:"2"`
+	LazyShared bool                 `json:"lazy_shared,omitempty"`
 	Timeout    time.Duration        `json:"timeout"`
 }
 

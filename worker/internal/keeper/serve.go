@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
+	"drover/internal/protocol"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -67,7 +67,7 @@ func (k *keeper) answer(c *net.UnixConn) {
 		return
 	}
 	_ = c.SetDeadline(time.Now().Add(greetTime))
-	if err := send(c, greeting{Version: version, Workload: k.config.Workload, Pid: os.Getpid(), Format: compat.Format}); err != nil {
+	if err := send(c, greeting{Version: version, Workload: k.config.Workload, Pid: os.Getpid(), Format: protocol.Current}); err != nil {
 		return
 	}
 	var r request

@@ -53,7 +53,7 @@ type sourceStatus struct {
 	RanFor    time.Duration  `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
 	Priority  *pace.Priority `json:"stance,omitempty"`
 	// Datagrams is set in the final status if some wait on the source.
-	Datagrams *queue.Datagrams `json:"datagrams,omitempty" since:"9"`
+	Datagrams *queue.Datagrams `json:"datagrams,omitempty"`
 }
 
 // outgoing turns the output of the engine and the tracker into a page stream.

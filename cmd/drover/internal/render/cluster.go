@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -45,7 +44,7 @@ func (v Cluster) WriteText(w io.Writer) {
 
 // olderRelease names the release of a coordinator that reads an older format than another one does.
 func (v Cluster) olderRelease(c api.CoordinatorState) string {
-	format := max(c.Reads, compat.First)
+	format := max(c.Reads, 1)
 	numbers := releases.WithFormat(format)
 	behind := slices.ContainsFunc(v.Coordinators, func(other api.CoordinatorState) bool { return other.Reads > format })
 	if !c.Healthy || !behind || len(numbers) == 0 {

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/coordinator/api"
-	"drover/internal/compat"
 	"drover/internal/crypto/pki"
 	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/fstab"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 )
 
@@ -46,7 +46,7 @@ func (m Member) Join(ctx context.Context, text string) (api.JoinReply, error) {
 	}
 	pool := link.NewPoolFor(link.AsJoiner(token))
 	defer pool.Close()
-	req := api.JoinRequest{Token: token.Secret, Name: m.Name, Role: m.Role, Address: m.Address, Key: pki.Format(key.PublicKey()), Reads: compat.Format}
+	req := api.JoinRequest{Token: token.Secret, Name: m.Name, Role: m.Role, Address: m.Address, Key: pki.Format(key.PublicKey()), Reads: protocol.Current}
 	reply, err := ask(ctx, pool, token.Addresses, req)
 	if err != nil {
 		m.forgetIfRefused(err)

@@ -6,9 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/host/mounts"
 )
@@ -54,12 +52,5 @@ func TestAVolumeMustHaveRoomAndStayInPlace(t *testing.T) {
 	}
 	if _, err := v.Open(); errs.KindOf(err) != errs.Conflict {
 		t.Errorf("another directory in its place: %v", err)
-	}
-}
-
-func TestCopiesAreNeverLeftOutForAnOlderRelease(t *testing.T) {
-	s := workload.Spec{Pod: &workload.Pod{Copies: []workload.PodCopy{{Volume: "data", From: "a"}}}}
-	if _, err := compat.At(s, 8); !errors.Is(err, compat.ErrOlder) || s.Traits().RecordFormat <= 8 {
-		t.Errorf("%v, with a record of format %d", err, s.Traits().RecordFormat)
 	}
 }

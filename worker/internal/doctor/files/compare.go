@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/compat"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/files/discover"
@@ -108,7 +107,7 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 		return comparison{differs: fmt.Sprintf("has %d bytes here, %d on the source", have.Size, want.Size)}
 	case want.Size == 0 || want.BuildID != "" && !want.Append:
 		return comparison{} // a write to an empty file changes its size, and the restore would find that
-	case inv.Format == compat.First-1:
+	case inv.Format == 0:
 		return comparison{uncompared: inv.Host + " or a coordinator runs an older release of drover"}
 	case want.Append && !want.Grows && volume.Shared && base.IsDistributed(want.Origin) && base.IsDistributed(have.Origin):
 		return comparison{} // inode numbers do not tell, and the operator has marked the volume as the same on both hosts

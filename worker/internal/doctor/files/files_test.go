@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/compat"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 )
@@ -127,7 +127,7 @@ func TestAColdMoveLeavesNoWritesInAFileThatIsEqualNow(t *testing.T) {
 		{workerapi.File{Path: "/nfs/a", Append: true, Size: 1, Origin: nfs}, "GO"},
 	} {
 		c.file.Mode = unix.S_IFREG | 0o600
-		inv := workerapi.Inventory{Format: compat.Format, Files: []workerapi.File{c.file}}
+		inv := workerapi.Inventory{Format: protocol.Current, Files: []workerapi.File{c.file}}
 		inv.Spec.Volumes = []workload.Volume{{Host: "/shared", Inside: "/shared", Shared: true}}
 		var f base.Findings
 		dst := Target{Files: map[string]workerapi.File{c.file.Path: c.file}}
