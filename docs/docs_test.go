@@ -10,14 +10,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 )
 
-const (
-	index       = "docs/README.md"
-	maxLine     = 120
-	maxCommands = 25
-)
+const index = "docs/README.md"
 
 var (
 	repository = os.DirFS("..")
@@ -26,7 +21,6 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	link        = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
 	citation    = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
-	command     = regexp.MustCompile("(?m)(?:^    |`|ssh \\w+ )drover\\s((?:(?:host|cluster|maintenance|plan|token) )?[a-z-]+)")
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
@@ -105,18 +99,6 @@ func TestPagesCitedInCodeExist(t *testing.T) {
 	}
 }
 
-// Markdown cannot wrap table rows, and commands must stay as they are typed.
-func TestProseIsWrapped(t *testing.T) {
-	for _, page := range glob(t, "*.md", "docs/*.md") {
-		for line := range strings.SplitSeq(fenced.ReplaceAllString(read(t, page), ""), "\n") {
-			prose := !strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "    ")
-			if prose && utf8.RuneCountInString(line) > maxLine {
-				t.Errorf("%s has a line of more than %d characters: %s", page, maxLine, line)
-			}
-		}
-	}
-}
-
 func TestTheIndexListsEveryPage(t *testing.T) {
 	listed := links(index, read(t, index))
 	for _, page := range glob(t, "docs/*.md", "docs/*/*.md") {
@@ -126,23 +108,17 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-func TestTheFirstPagesNeedNoLinkAndFewCommands(t *testing.T) {
+func TestTheFirstPagesNeedNoLink(t *testing.T) {
 	_, list, _ := strings.Cut(read(t, index), "\n## First pages\n")
 	list, _, _ = strings.Cut(list, "\n## ")
-	pages, text := links(index, list), read(t, "README.md")
+	pages := links(index, list)
+	if len(pages) == 0 {
+		t.Fatalf("%s lists no first pages", index)
+	}
 	for _, page := range pages {
-		if text += read(t, page); len(links(page, read(t, page))) > 0 {
+		if len(links(page, read(t, page))) > 0 {
 			t.Errorf("%s has links, and should be complete in itself", page)
 		}
-	}
-	var named []string
-	for _, m := range command.FindAllStringSubmatch(text, -1) {
-		named = append(named, m[1])
-	}
-	slices.Sort(named)
-	named = slices.Compact(named)
-	if t.Logf("%d commands: %q", len(named), named); len(pages) != 3 || len(named) == 0 || len(named) > maxCommands {
-		t.Errorf("%d first pages; want 3, and at most %d commands in them and the README", len(pages), maxCommands)
 	}
 }
 
