@@ -11,7 +11,7 @@ import (
 	"drover/configs"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/worker/agent"
+	"drover/worker"
 )
 
 var pageWorker = page{
@@ -55,7 +55,7 @@ func (a *app) cmdWorker() *cobra.Command {
 // runWorker serves until ctx is done.
 func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 	if cfg.StoreSpill != "" { // whether or not the machine has joined
-		if err := agent.CheckSpill(cfg.StoreSpill); err != nil {
+		if err := worker.CheckSpill(cfg.StoreSpill); err != nil {
 			return err
 		}
 	}
@@ -64,8 +64,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 		return notAMember(err, "drover join --role worker --token TOKEN, with a token of drover token new --role worker")
 	}
 	stored := setup.NewStored(cfg.IdentityDir(), identity)
-	agent.Version = version()
-	w, err := agent.New(agent.Config{
+	w, err := worker.New(worker.Config{
 		Name: identity.Name, Listen: cfg.Listen, Advertise: cfg.Address(), StateDir: cfg.StateDir, RunDir: cfg.RunDir,
 		Identity: identity, Coordinators: cfg.Coordinators, MemoryLimit: int64(cfg.MemoryLimit), CRIU: cfg.CRIU,
 		StoreMemory: int64(cfg.StoreMemory), StoreSpill: cfg.StoreSpill, KeepStore: cfg.KeepStore, OutputLimit: int64(cfg.OutputLimit),
@@ -74,13 +73,14 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 		PointsLimit: int64(cfg.PointsLimit), RefuseCommands: cfg.Commands == "refuse",
 		CopyCPU: cfg.CopyCPU, CopyNice: cfg.CopyNice, Watchdog: cfg.Watchdog, CRIUConnections: cfg.Connections == "criu",
 		CRIUTasks: cfg.Tasks == "criu",
-		Network: agent.NetworkSettings{
+		Network: worker.NetworkSettings{
 			Address: cfg.TunnelAddress, Port: cfg.TunnelPort, Mark: cfg.DivertMark, Table: cfg.DivertTable,
 			AnnounceTable: cfg.AnnounceTable, Hook: cfg.AnnounceHook, NoSourceFilter: cfg.AnnounceReplies == "direct",
 		},
 		Log:          cfg.Log.Logger(a.err),
+		Version:      version(),
 		SaveIdentity: stored.Save,
-		Parts:        agent.Parts{Listener: listenAndSaySo},
+		Parts:        worker.Parts{Listener: listenAndSaySo},
 	})
 	if err != nil {
 		return err

@@ -11,10 +11,8 @@ package main
 import (
 	"context"
 	"os"
-	"path/filepath"
 
-	"drover/worker/agent"
-	"drover/worker/keeper"
+	"drover/worker"
 )
 
 //go:generate go test -run TestDocuments . -update
@@ -23,15 +21,9 @@ func main() { os.Exit(Main()) }
 
 // Main runs the program and returns its exit code. Tests run it as a subprocess.
 func Main() int {
-	switch filepath.Base(os.Args[0]) {
-	case agent.StandInName:
-		return agent.StandIn(os.Args[1:])
-	case agent.SeatName:
-		return agent.Seat(os.Args[1:])
-	}
 	// A keeper process may become a workload's first process, so skip all other setup.
-	if len(os.Args) > 1 && os.Args[1] == "keeper" {
-		return keeper.Main(os.Args[2:])
+	if code, ran := worker.Helper(os.Args); ran {
+		return code
 	}
 	a := newApp(os.Stdin, os.Stdout, os.Stderr)
 	return a.run(context.Background(), os.Args[1:])

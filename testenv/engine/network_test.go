@@ -18,7 +18,7 @@ import (
 	"drover/engine/criu"
 	"drover/engine/lazy"
 	"drover/internal/model/migration"
-	"drover/worker/session/sessiontest"
+	"drover/worker/workertest"
 )
 
 // talker talks to itself over its own loopback: a child gives back all that it is sent, in order; and one connection is always half
@@ -187,7 +187,7 @@ func (v *netTree) restore(t *testing.T, e *criu.Engine, dumped engine.DumpReques
 		t.Fatal(err)
 	}
 	ns, lo := fmt.Sprintf("/proc/self/fd/%d", v.network.Fd()), netip.MustParseAddr("127.0.0.1")
-	lift, err := sessiontest.Fence(t.Context(), ns, lo) // as drover's hosts do
+	lift, err := workertest.Fence(t.Context(), ns, lo) // as drover's hosts do
 	must(t, err)
 	h, err := e.Restore(t.Context(), engine.RestoreRequest{
 		Images: dumped.Images, Options: dumped.Options, Cgroup: v.tree.Cgroup, Lazy: dumped.Lazy, Inherit: map[string]*os.File{"n": v.network},

@@ -12,12 +12,11 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/transfer/link"
-	workerapi "drover/worker/api"
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree"
 )
 
-// Config is what a worker is started with. Package worker/agent has a public copy; add each new field there too.
+// Config is what a worker is started with.
 type Config struct {
 	Name         string // the host's
 	Listen       string // "[address]:port" of the SSH port
@@ -62,8 +61,8 @@ type Config struct {
 
 	Network routed.Settings
 
-	// Version returns drover's version, for HostFacts. nil reports "dev".
-	Version func() string
+	// Version is drover's version, for HostFacts. "" reports "dev".
+	Version string
 
 	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
@@ -80,8 +79,6 @@ type Parts struct {
 	Tracker   func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
 	Dial      link.DialFunc
 	Listener  func(address string) (net.Listener, error)
-	// WrapAPI, if set, returns the calls to serve in place of the agent's own.
-	WrapAPI func(workerapi.Calls) workerapi.Calls
 	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.
 	Images func(dir string, limit int64) (release func() error, err error)
 }
@@ -90,8 +87,8 @@ func (c *Config) check() error {
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}
-	if c.Version == nil {
-		c.Version = func() string { return "dev" }
+	if c.Version == "" {
+		c.Version = "dev"
 	}
 	if c.Advertise == "" {
 		c.Advertise = c.Listen

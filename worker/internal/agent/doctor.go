@@ -18,9 +18,7 @@ type Doctor interface {
 	WithTrees(list func(context.Context) ([]workload.Status, error)) (Doctor, error)
 }
 
-// DoctorOf returns drover's own doctor as a Doctor.
-func DoctorOf(d doctor.Doctor) Doctor { return ownDoctor{d} }
-
+// ownDoctor is the Doctor outside tests.
 type ownDoctor struct{ doctor.Doctor }
 
 func (d ownDoctor) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error) {

@@ -35,7 +35,7 @@ func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 // Host implements workerapi.Worker. It waits only briefly for the engine, because a silent host is declared lost along
 // with its trees.
 func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
-	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: a.cfg.Version(), Format: protocol.Current, CPUs: runtime.NumCPU(), Started: a.started}
+	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: a.cfg.Version, Format: protocol.Current, CPUs: runtime.NumCPU(), Started: a.started}
 	f.Booted = booted()
 	can := a.engine.soon(ctx)
 	if f.Engine = can.Features; can.err != nil {

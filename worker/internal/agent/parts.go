@@ -59,10 +59,10 @@ func (a *Agent) makeParts() error {
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor
 	if a.doctor == nil {
-		a.doctor = DoctorOf(doctor.Doctor{
+		a.doctor = ownDoctor{doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
 			Tunnel: a.router, Attached: attached, StateDir: a.cfg.StateDir,
-		})
+		}}
 	}
 	return nil
 }

@@ -17,13 +17,7 @@ type service struct {
 }
 
 // served returns the calls that the API serves.
-func (a *Agent) served() workerapi.Calls {
-	all := service{Agent: a}
-	if wrap := a.cfg.Parts.WrapAPI; wrap != nil {
-		return wrap(all)
-	}
-	return all
-}
+func (a *Agent) served() workerapi.Calls { return service{Agent: a} }
 
 // Update implements workerapi.Calls. For a protected workload, it also causes a restore point with the new spec to be
 // taken within seconds.

@@ -1,9 +1,6 @@
 // Package tree defines the interfaces through which a migration's session uses a workload's process tree. Start with
 // Host. It hands out a SourceTree on the source (source.go) and a Reservation on the target (reservation.go), and each
 // of those has one part for each topic. worker/internal/workloads implements them, and sessiontest models them.
-//
-// The interfaces may grow: add a method to the part that it belongs to. The released versions are frozen copies in
-// worker/internal/released, whose adapters then need a default for the new method.
 package tree
 
 import (

@@ -1,4 +1,5 @@
-package sessiontest
+// Package workertest lends parts of the worker to tests outside it, which cannot import worker/internal.
+package workertest
 
 import (
 	"context"
@@ -7,7 +8,7 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Fence puts a worker's real fence around an address in the network namespace at ns, for tests outside the worker.
+// Fence puts a worker's real fence around an address in the network namespace at ns.
 func Fence(ctx context.Context, ns string, address netip.Addr) (lift func() error, err error) {
 	return func() error { return network.Unfence(ctx, ns, address) }, network.Fence(ctx, ns, address)
 }

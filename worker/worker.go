@@ -1,0 +1,44 @@
+// Package worker is where cmd/drover starts the programs that run as root on each host: the daemon (New), and the
+// helper processes that the daemon starts from the same binary (Helper). Their code is in worker/internal.
+package worker
+
+import (
+	"path/filepath"
+
+	"drover/worker/internal/agent"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/placeholder"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/network/routed"
+)
+
+type (
+	// Config is what the daemon is started with.
+	Config = agent.Config
+	// Parts are the daemon's replaceable components.
+	Parts = agent.Parts
+	// NetworkSettings are what a host's configuration says about cluster networks.
+	NetworkSettings = routed.Settings
+)
+
+// New prepares the daemon's directories, journal and workloads, but does not serve yet. The caller must call Run, which
+// also releases those resources.
+func New(cfg Config) (*agent.Agent, error) { return agent.New(cfg) }
+
+// CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
+func CheckSpill(dir string) error { return agent.CheckSpill(dir) }
+
+// Helper runs the helper process that the command line asks for, and returns its exit code. args includes the program's
+// name. ran is false if it asks for none.
+func Helper(args []string) (code int, ran bool) {
+	switch filepath.Base(args[0]) {
+	case criushim.Name: // a container runtime starts it in place of CRIU
+		return criushim.Main(args[1:]), true
+	case placeholder.Name: // containerd's shim starts it in place of runc
+		return placeholder.Main(args[1:]), true
+	}
+	if len(args) > 1 && args[1] == "keeper" {
+		return keeper.Main(args[2:]), true
+	}
+	return 0, false
+}
