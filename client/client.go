@@ -44,5 +44,8 @@ func (c *Client) Reconnect(ctx context.Context) error {
 	return err
 }
 
+// Calls returns the current coordinator, for a function or a wrapper that needs an api.Calls.
+func (c *Client) Calls() api.Calls { return c.Coordinator }
+
 // Close closes all connections to the cluster.
 func (c *Client) Close() error { return c.Finder.Close() }

@@ -8,6 +8,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/internal/model/routes"
+	workerapi "drover/worker/api"
 )
 
 // hostNames wraps a coordinator to accept other spellings of a host's name. Only such a spelling costs an extra call.
@@ -16,7 +18,7 @@ type hostNames struct{ api.Calls }
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is
 // none, it returns text.
 func (c *Client) HostName(ctx context.Context, text string) string {
-	return hostNames{c.Calls()}.host(ctx, text)
+	return hostNames{c.Coordinator}.host(ctx, text)
 }
 
 // host returns the name of the one host that text matches, or else text.
@@ -147,10 +149,57 @@ func (n hostNames) RemoveHost(ctx context.Context, name string, o api.RemoveHost
 	return n.Calls.RemoveHost(ctx, n.host(ctx, name), o)
 }
 
-// eachHostName applies HostName to a list.
-func (c *Client) eachHostName(ctx context.Context, texts []string) (names []string) {
+func (n hostNames) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
+	return n.Calls.Rearm(ctx, n.host(ctx, host), req)
+}
+
+func (n hostNames) Examine(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
+	req.Host, req.Target = n.host(ctx, req.Host), n.host(ctx, req.Target)
+	return n.Calls.Examine(ctx, req)
+}
+
+func (n hostNames) ScheduleBackups(ctx context.Context, s api.BackupSchedule) (api.Backups, error) {
+	s.To = n.each(ctx, s.To)
+	return n.Calls.ScheduleBackups(ctx, s)
+}
+
+func (n hostNames) TakeOver(ctx context.Context, name string, req api.TakeOverRequest) (api.TakenOver, error) {
+	req.Off = n.each(ctx, req.Off)
+	return n.Calls.TakeOver(ctx, name, req)
+}
+
+func (n hostNames) FetchPoint(ctx context.Context, name string, req api.FetchRequest, progress func(api.Fetching) error) error {
+	req.To = n.host(ctx, req.To)
+	return n.Calls.FetchPoint(ctx, name, req, progress)
+}
+
+func (n hostNames) Unmanaged(ctx context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
+	q.Hosts = n.each(ctx, q.Hosts)
+	return n.Calls.Unmanaged(ctx, q)
+}
+
+func (n hostNames) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
+	q.Hosts = n.each(ctx, q.Hosts)
+	return n.Calls.Discover(ctx, q)
+}
+
+func (n hostNames) ChangeUnmanaged(ctx context.Context, change api.UnmanagedChange) (api.UnmanagedRules, error) {
+	change.Hosts = n.each(ctx, change.Hosts)
+	return n.Calls.ChangeUnmanaged(ctx, change)
+}
+
+func (n hostNames) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return n.Calls.Passing(ctx, n.host(ctx, host))
+}
+
+func (n hostNames) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return n.Calls.CutPassing(ctx, n.host(ctx, host))
+}
+
+// each applies host to a list.
+func (n hostNames) each(ctx context.Context, texts []string) (names []string) {
 	for _, text := range texts {
-		names = append(names, c.HostName(ctx, text))
+		names = append(names, n.host(ctx, text))
 	}
 	return names
 }

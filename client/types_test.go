@@ -48,7 +48,4 @@ func TestEveryInternalTypeInAnOperatorsCallsHasAnAlias(t *testing.T) {
 			visit(call.Type)
 		}
 	}
-	for call := range reflect.TypeFor[api.Services]().Methods() {
-		visit(call.Type)
-	}
 }

@@ -45,7 +45,7 @@ func TestTheActivityHasEachExecButNoArgument(t *testing.T) {
 			{Command: []string{"PASSWORD=secret", "psql"}},
 			{Copy: &workerapi.Copy{Path: "/data", In: true}},
 		} {
-			stream := must(workerapi.ExecerOf(bob).Exec(t.Context(), "redis", req))(t)
+			stream := must(bob.Exec(t.Context(), "redis", req))(t)
 			if by, _ := io.ReadAll(stream); !strings.Contains(string(by), "bob") {
 				t.Errorf("the worker is told that %q asks", by)
 			}
@@ -56,7 +56,7 @@ func TestTheActivityHasEachExecButNoArgument(t *testing.T) {
 		alpha.copyFor = time.Hour
 		c.world.mu.Unlock()
 		c.reaches(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID, migration.Copying)
-		_, err := workerapi.ExecerOf(bob).Exec(t.Context(), "redis", workerapi.ExecRequest{Command: []string{"sh"}})
+		_, err := bob.Exec(t.Context(), "redis", workerapi.ExecRequest{Command: []string{"sh"}})
 		wantKind(t, "an exec in a move", err, errs.Conflict)
 
 		var got []string

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
+	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -51,6 +53,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) host(name string) *fakeWorker {
 	h := &fakeWorker{
+		Calls: workerapi.NewClient(&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "%w", rpc.ErrUnknownCall)}}),
 		world: w, name: name, address: name + ":7202", boot: "boot-1-" + name,
 		sessions: map[migration.ID]*fakeSession{}, trees: map[string]*fakeTree{}, copyFor: 200 * time.Millisecond, restoreFor: 30 * time.Millisecond,
 		turn: make(chan struct{}, 1), spent: map[string]migration.Epoch{}, files: map[string]bool{}, output: map[string]int{},
@@ -139,6 +142,8 @@ type fakeSession struct {
 
 // fakeWorker is a host whose trees are words. It keeps the worker's contract, and every call can be made to fail.
 type fakeWorker struct {
+	workerapi.Calls // refuses the calls that the fake lacks
+
 	world      *world
 	name       string
 	address    string

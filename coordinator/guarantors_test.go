@@ -130,7 +130,7 @@ func (c *cluster) keepRecoveryKeyApart() {
 	c.t.Helper()
 	c.waitFor("the record has the present format", func() bool { return c.leader().node.Format() == protocol.Current })
 	req := api.RecoveryKeyRequest{Key: must(recoverykey.New())(c.t).Public(), Apart: true}
-	if err := api.CallsOf(c.any()).SetRecoveryKey(c.t.Context(), req); err != nil {
+	if err := c.any().SetRecoveryKey(c.t.Context(), req); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -180,7 +180,7 @@ func TestNoProtectionBeginsWhileOneMachineHasAllKeys(t *testing.T) {
 		c.awaitClusterReason(reason.PointKeysAtRisk, false)
 
 		another := api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public(), Replace: true}
-		if err := api.CallsOf(c.any()).SetRecoveryKey(t.Context(), another); err != nil {
+		if err := c.any().SetRecoveryKey(t.Context(), another); err != nil {
 			t.Fatal(err)
 		}
 		c.awaitClusterReason(reason.PointKeysAtRisk, true)

@@ -75,7 +75,7 @@ func TestAMoveYieldsToAnOrderThatCameWhileItWasChecked(t *testing.T) {
 						moved <- err
 					}()
 					synctest.Wait()
-					order(t, api.CallsOf(c.any()))
+					order(t, c.any())
 					if err := <-moved; errs.KindOf(err) != errs.Conflict && errs.KindOf(err) != errs.NotFound {
 						t.Errorf("the move's error is %v", err)
 					}
@@ -95,9 +95,9 @@ func TestAServiceIsNotReleasedWhileItsRestoreElsewhereIsInDoubt(t *testing.T) {
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
 		c.world.fail(fault{host: "alpha", call: "Restore", then: func() { c.world.fail(fault{host: "alpha", call: "Withdraw", times: 1}) }})
 		wantKind(t, "a restore of which nobody has heard", c.restore("alpha", images), errs.Unavailable)
-		_, err := api.CallsOf(c.any()).Release(t.Context(), "redis")
+		_, err := c.any().Release(t.Context(), "redis")
 		wantKind(t, "its release", err, errs.Conflict)
 		c.waitFor("it is back on beta", func() bool { return c.leader().node.View().Workloads["redis"].Owner == "beta" })
-		must(api.CallsOf(c.any()).Release(t.Context(), "redis"))(t)
+		must(c.any().Release(t.Context(), "redis"))(t)
 	})
 }

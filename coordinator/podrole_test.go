@@ -91,7 +91,7 @@ func TestTheRolePodsAdoptsOnlyPlainContainersOfPods(t *testing.T) {
 			change(&req.Spec)
 			_, err := kube.Run(t.Context(), req)
 			wantKind(t, what, err, errs.Forbidden)
-			_, err = api.CallsOf(kube).Examine(t.Context(), api.ExamineRequest{Spec: req.Spec, Host: "alpha"})
+			_, err = kube.Examine(t.Context(), api.ExamineRequest{Spec: req.Spec, Host: "alpha"})
 			wantKind(t, "examine "+what, err, errs.Forbidden)
 		}
 		req := podContainer("db")
@@ -111,7 +111,7 @@ func TestTheRolePodsMovesPodsAndNothingElse(t *testing.T) {
 		c.withHosts("alpha", "beta")
 		as, _, hangUp := c.hire("kube", pki.LevelPods)
 		defer hangUp()
-		kube, ctx := api.CallsOf(as), t.Context()
+		kube, ctx := as, t.Context()
 		pod := must(kube.Run(ctx, podContainer("db")))(t)
 		denied := func(_ any, err error) {
 			t.Helper()

@@ -5,7 +5,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/site"
 	workerapi "drover/worker/api"
 )
 
@@ -17,14 +16,6 @@ func (c *Coordinator) RecoverSite(ctx context.Context, req api.SiteRequest, f fu
 // StopSite ends the recovery of a site.
 func (c *Coordinator) StopSite(ctx context.Context, req api.SiteRequest) error {
 	return doAsLeader(c, func(l *lead) error { return l.sites.StopSite(ctx, req) })
-}
-
-// RecoverSiteHere runs a site's recovery in the calling process, for a cluster whose leader is too old to run it. It
-// ends with ctx. If from becomes unavailable, find returns another coordinator.
-func RecoverSiteHere(
-	ctx context.Context, req api.SiteRequest, from api.Coordinator, find func(context.Context) (api.Coordinator, error), f func(api.SiteResult),
-) {
-	site.Recover(ctx, req, from, find, f)
 }
 
 // siteCalls makes the calls of a site's recovery in the leader, as long as the person who began it may make them.

@@ -183,7 +183,7 @@ func (c *cluster) lostSite() api.SiteRequest {
 func (c *cluster) leaveSite(through api.Coordinator, site api.SiteRequest) {
 	c.t.Helper()
 	gone := errors.New("the terminal is gone")
-	err := api.CallsOf(through).RecoverSite(c.t.Context(), site, func(r api.SiteResult) error {
+	err := through.RecoverSite(c.t.Context(), site, func(r api.SiteResult) error {
 		if r.State == api.SiteAsked {
 			return gone
 		}
@@ -224,7 +224,7 @@ func TestANewLeaderContinuesASiteWhenItIsAskedAgain(t *testing.T) {
 		c.kill(c.leader())
 		last := map[string]api.SiteResult{}
 		c.waitFor("a new leader has recovered the site", func() bool {
-			return api.CallsOf(c.any()).RecoverSite(t.Context(), site, func(r api.SiteResult) error { last[r.Workload] = r; return nil }) == nil
+			return c.any().RecoverSite(t.Context(), site, func(r api.SiteResult) error { last[r.Workload] = r; return nil }) == nil
 		})
 		if !last["w0"].Already || last["w1"].State != api.SiteWorks || last["w2"].State != api.SiteWorks {
 			t.Errorf("the results are %+v", last)
@@ -238,7 +238,7 @@ func TestANewLeaderContinuesASiteWhenItIsAskedAgain(t *testing.T) {
 func TestTheRecoveryOfASiteEndsWhenItIsStoppedOrItsAuthorLosesTheRole(t *testing.T) {
 	for what, end := range map[string]func(*cluster, api.SiteRequest) error{
 		"stopped": func(c *cluster, site api.SiteRequest) error {
-			return api.CallsOf(c.any()).StopSite(c.t.Context(), site)
+			return c.any().StopSite(c.t.Context(), site)
 		},
 		"demoted": func(c *cluster, _ api.SiteRequest) error {
 			ada := c.leader().node.View().Operators["ada"]
@@ -270,7 +270,7 @@ func TestASiteThatMakesNoSenseIsNotBegun(t *testing.T) {
 			"no reason":           {api.SiteRequest{Groups: unknown, Off: []string{"alpha"}}, errs.Invalid},
 			"an unknown workload": {api.SiteRequest{Groups: unknown}, errs.NotFound},
 		} {
-			wantKind(t, what, api.CallsOf(c.any()).RecoverSite(t.Context(), bad.site, func(api.SiteResult) error { return nil }), bad.want)
+			wantKind(t, what, c.any().RecoverSite(t.Context(), bad.site, func(api.SiteResult) error { return nil }), bad.want)
 		}
 	})
 }

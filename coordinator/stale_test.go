@@ -38,7 +38,6 @@ func (h *fakeWorker) served() workerapi.Worker {
 // restarter is a host that can restart workloads, but for "pid". "broken" does not come back.
 type restarter struct {
 	*fakeWorker
-	workerapi.Services // the other calls are not made
 }
 
 func (r restarter) Restart(_ context.Context, name string, _ time.Duration) (workload.Status, error) {

@@ -57,7 +57,7 @@ func (c *cluster) awaitClusterReason(code string, has bool) {
 func TestAnUnknownTreeIsTakenOverOnlyOnPurposeAndWhenAllHostsAreHeard(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, beta, ctx := c.addHost("alpha"), c.addHost("beta"), t.Context()
-		spec, admin := alpha.plant("cache", 2), api.CallsOf(c.any())
+		spec, admin := alpha.plant("cache", 2), c.any()
 		c.awaitClusterReason(reason.TreesUnknown, true)
 		for range 3 { // each try used to raise the epoch, until it met the tree's
 			_, err := c.any().Run(ctx, api.RunRequest{Spec: spec, Host: "alpha"})
@@ -125,7 +125,7 @@ func TestANewClusterNamesItsRecoveryKeyBeforeTheRecordHasIt(t *testing.T) {
 func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, ctx := c.addHost("alpha"), t.Context()
-		admin, hourly := api.CallsOf(c.any()), api.BackupSchedule{Every: time.Hour}
+		admin, hourly := c.any(), api.BackupSchedule{Every: time.Hour}
 		_, err := admin.ScheduleBackups(ctx, hourly)
 		wantKind(t, "no recovery key", err, errs.Refused)
 		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
@@ -152,7 +152,7 @@ func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
 func TestScheduledBackupsOutlastTheRemovalOfAllTheirHosts(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")
-		admin, ctx := api.CallsOf(c.any()), t.Context()
+		admin, ctx := c.any(), t.Context()
 		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +179,7 @@ func TestAWorkloadThatIsTakenOverFromItsPointsHasNotGoneDownWithAHostThatAnswers
 		c.world.mu.Lock()
 		beta.points.kept = map[string][]workerapi.Point{"redis": {{Workload: "redis", Epoch: 3, Source: "alpha", Time: time.Now(), Dir: "/points/redis"}}}
 		c.world.mu.Unlock()
-		admin := api.CallsOf(c.any())
+		admin := c.any()
 		c.waitFor("its points are reported", func() bool { return len(must(admin.Unknown(t.Context()))(t)) > 0 })
 		must(admin.TakeOver(t.Context(), "redis", api.TakeOverRequest{Reason: "fire"}))(t)
 		c.waitFor("its host is said to lack it", func() bool { return strings.Contains(c.why(reason.WorkloadLost).Text, "alpha answers") })
@@ -202,14 +202,14 @@ func TestAPointWhoseKeyTheRecordLacksIsAnErrorUntilTheKeyIsLearnt(t *testing.T) 
 		later := atrest.NewSecret()
 		encrypt(later)
 		c.awaitHealth("error; " + reason.PointKeyMissing + " workload/redis")
-		must(api.CallsOf(c.any()).TakeOver(t.Context(), "redis", api.TakeOverRequest{Keys: later}))(t)
+		must(c.any().TakeOver(t.Context(), "redis", api.TakeOverRequest{Keys: later}))(t)
 		c.awaitHealth("ok")
 	})
 }
 
 func TestAProtectionBeginsBackupsUnlessTheyWereEnded(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		ctx, admin := t.Context(), api.CallsOf(c.any())
+		ctx, admin := t.Context(), c.any()
 		c.withHosts("alpha", "beta")
 		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
 			t.Fatal(err)

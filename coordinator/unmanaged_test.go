@@ -59,7 +59,7 @@ func (c *cluster) startUnits(host string, names ...string) {
 
 func (c *cluster) changeUnmanaged(change api.UnmanagedChange) api.UnmanagedRules {
 	c.t.Helper()
-	return must(api.CallsOf(c.any()).ChangeUnmanaged(c.t.Context(), change))(c.t)
+	return must(c.any().ChangeUnmanaged(c.t.Context(), change))(c.t)
 }
 
 func patchOf(hosts ...string) api.MaintenanceSpec {
@@ -199,7 +199,7 @@ func TestDiscoveryNamesServicesAndFindsTheirSets(t *testing.T) {
 			"ring": {{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "io_uring", Mend: workload.Spec{Name: "ring"}.UpdateWith("--fallback cold")}}, "db-alpha": tie("ring"),
 		}
 		var got []string
-		for _, u := range must(api.CallsOf(c.any()).Discover(ctx, api.UnmanagedQuery{}))(t) {
+		for _, u := range must(c.any().Discover(ctx, api.UnmanagedQuery{}))(t) {
 			for _, s := range u.Services {
 				line := []string{u.Host, s.Spec.Name, string(s.Moves), s.Set, strings.Join(s.With, ",")}
 				for _, f := range s.Why {

@@ -18,7 +18,7 @@ func TestAnUpdateThatTheLeaderCannotFinishIsReportedUntilItEnds(t *testing.T) {
 		"by another update": func(t *testing.T, c *cluster) {
 			spec := c.redisNow().Spec
 			spec.Env = []string{"RELEASE=3"}
-			must(api.CallsOf(c.any()).UpdateWorkload(t.Context(), "redis", api.UpdateRequest{Spec: spec}))(t)
+			must(c.any().UpdateWorkload(t.Context(), "redis", api.UpdateRequest{Spec: spec}))(t)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

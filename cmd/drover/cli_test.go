@@ -67,7 +67,7 @@ func serve(env *testscript.Env, f api.Coordinator) error {
 		return pki.Principal{Role: pki.RoleOperator, Name: "me", Level: pki.LevelAdmin}, pki.SameKey(k, key.PublicKey())
 	}})
 	calls := server.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
-	h := &http.Server{Handler: api.NewHandler(handingBack{preparing{api.CallsOf(f)}}, func(context.Context, api.Need) error { return nil }), ConnContext: link.ConnContext}
+	h := &http.Server{Handler: api.NewHandler(handingBack{preparing{f}}, func(context.Context, api.Need) error { return nil }), ConnContext: link.ConnContext}
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 2)
 	go func() { served <- server.Serve(ctx, l) }()

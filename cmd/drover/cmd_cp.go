@@ -123,7 +123,7 @@ func (c *copying) run(ctx context.Context, to *cluster, args []string) (err erro
 
 // remote runs the workload's side of the copy.
 func (c *copying) remote(ctx context.Context, to *cluster, in io.Reader, out io.Writer) error {
-	code, err := to.Exec(ctx, c.workload, c.req, client.Streams{In: in, Out: out, Err: &render.OutputWriter{To: c.err}})
+	code, err := client.Exec(ctx, to, c.workload, c.req, client.Streams{In: in, Out: out, Err: &render.OutputWriter{To: c.err}})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -69,7 +69,7 @@ func (a *app) cmdExec() *cobra.Command {
 		}
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGQUIT) // it would leave the terminal raw
 		defer stop()
-		a.code, err = c.Exec(ctx, name, req, s)
+		a.code, err = client.Exec(ctx, c, name, req, s)
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -10,7 +9,6 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -32,7 +30,7 @@ func (a *app) cmdPrepare() *cobra.Command {
 	cmd := a.command(pagePrepare, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		var last api.Preparation
 		req := api.PrepareRequest{Workloads: args[1:], DryRun: dryRun}
-		err := c.Calls().Prepare(ctx, c.HostName(ctx, args[0]), req, func(now api.Preparation) error {
+		err := c.Prepare(ctx, c.HostName(ctx, args[0]), req, func(now api.Preparation) error {
 			if now.Doing != "" {
 				a.Say("%s", now.Doing)
 				return nil
@@ -43,9 +41,6 @@ func (a *app) cmdPrepare() *cobra.Command {
 			}
 			return nil
 		})
-		if errors.Is(err, rpc.ErrUnknownCall) {
-			return errs.New(errs.Unavailable, "a coordinator runs an older release").WithNext("upgrade drover on all coordinators; drover status lists them")
-		}
 		if err == nil {
 			err = a.Show(render.Preparation{Preparation: last, DryRun: dryRun})
 		}

@@ -65,7 +65,7 @@ var hostFlags = []string{"to", "host", "off", "vouch"}
 
 func listed[T any](list func(api.Calls, context.Context) ([]T, error), name func(T) string) names {
 	return func(ctx context.Context, c api.Coordinator) ([]string, error) {
-		all, err := list(api.CallsOf(c), ctx)
+		all, err := list(c, ctx)
 		var out []string
 		for _, v := range all {
 			out = append(out, name(v))

@@ -88,7 +88,7 @@ func (f *fake) Release(_ context.Context, name string) (api.Removal, error) {
 	return api.Removal{Unit: w.Spec.Find.Unit}, err
 }
 
-// handingBack adds HandBack to a fake, of which api.CallsOf finds only the released calls.
+// handingBack adds HandBack to any fake.
 type handingBack struct{ api.Calls }
 
 func (f handingBack) HandBack(ctx context.Context, name string, req api.HandBackRequest) (api.HandedBack, error) {

@@ -132,7 +132,7 @@ func findGroup(ctx context.Context, c api.Coordinator, name string) (render.View
 }
 
 func findNetwork(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
-	all, err := api.CallsOf(c).Networks(ctx)
+	all, err := c.Networks(ctx)
 	v, missing := byName("network", name, all, func(v api.Network) string { return v.Name })
 	return networkView(v), cmp.Or(err, missing)
 }

@@ -13,7 +13,6 @@ import (
 // echoing is a cluster that refuses orders, and says what each was.
 type echoing struct {
 	*fake
-	api.Networker
 }
 
 func echo(order ...any) error {

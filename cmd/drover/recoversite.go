@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"syscall"
@@ -10,10 +9,8 @@ import (
 
 	"drover/client"
 	"drover/cmd/drover/internal/render"
-	"drover/coordinator"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/rpc"
 )
 
 // followSiteAgain is the advice when the command ends, and the recovery may not have.
@@ -54,7 +51,6 @@ type siteWatch struct {
 	*app
 	req     api.SiteRequest
 	results render.Site
-	here    bool // the leader is of an older release, so it runs in this process
 }
 
 // recoverSite has the leader recover a site, and follows that. It repeats the request to a new leader.
@@ -65,13 +61,7 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, stages []api.Group, o
 	s := &siteWatch{app: a, req: off.site(stages, o)}
 	s.results = s.req.Waiting()
 	err := client.Watch(ctx, c.Client, func(from api.Coordinator, f func(api.SiteResult) error) error {
-		err := api.CallsOf(from).RecoverSite(ctx, s.req, f)
-		if s.here = errors.Is(err, rpc.ErrUnknownCall); !s.here {
-			return err
-		}
-		a.Say("the leader runs an older release, so the recovery ends with this command: keep it running")
-		coordinator.RecoverSiteHere(ctx, s.req, from, c.Finder.Find, func(r api.SiteResult) { _ = f(r) })
-		return nil
+		return from.RecoverSite(ctx, s.req, f)
 	}, func(api.SiteResult) bool { return true }, s.show)
 	if ctx.Err() != nil {
 		err = s.interrupt(ctx, c)
@@ -112,9 +102,6 @@ func (s *siteWatch) show(r api.SiteResult) error {
 // interrupt stops the recovery after ctrl-C. It returns an error if the recovery goes on, as it does after SIGTERM:
 // that comes from a session or a machine that is shutting down, and not from a person who has changed their mind.
 func (s *siteWatch) interrupt(ctx context.Context, c *cluster) error {
-	if s.here {
-		return nil
-	}
 	if strings.HasPrefix(context.Cause(ctx).Error(), syscall.SIGTERM.String()) {
 		return errs.New(errs.Failed, "stopped watching: the leader goes on recovering the site").WithNext(followSiteAgain)
 	}
@@ -122,7 +109,7 @@ func (s *siteWatch) interrupt(ctx context.Context, c *cluster) error {
 	defer cancel()
 	from, err := c.Finder.Find(ctx)
 	if err == nil {
-		err = api.CallsOf(from).StopSite(ctx, s.req)
+		err = from.StopSite(ctx, s.req)
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "the recovery of the site may go on, for it could not be stopped: %w", err).

@@ -31,7 +31,7 @@ func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error
 			v.Workloads[i] = render.Released{Name: w.Name, Host: w.Owner, Result: render.HasEnded}
 			continue
 		}
-		stays, err := c.Calls().HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true})
+		stays, err := c.HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true})
 		if errs.KindOf(err) == errs.NotFound && strings.Contains(fmt.Sprint(err), "this coordinator has no POST /") {
 			return errs.New(errs.Unavailable, "a coordinator runs an older release, which has no release --all").WithNext("upgrade the coordinators that drover status names")
 		}
@@ -44,7 +44,7 @@ func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error
 			note(i, api.HandedBack{}, errs.New(errs.Conflict, "it is in a set with %s, which stays", other))
 		case !dry:
 			a.Say("releasing %s on %s", w.Name, w.Owner)
-			stays, err := c.Calls().HandBack(ctx, w.Name, api.HandBackRequest{})
+			stays, err := c.HandBack(ctx, w.Name, api.HandBackRequest{})
 			note(i, stays, err)
 		}
 	}

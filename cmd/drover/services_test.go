@@ -10,7 +10,6 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"drover/coordinator/api"
-	"drover/internal/errs"
 	"drover/internal/model/workload"
 )
 
@@ -81,22 +80,6 @@ func TestAThousandDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
 			if code, said := ty.typed(text, "apply", "-"); code != 0 || said != "2000 unchanged\n" {
 				t.Errorf("applying %.60q again ends with %d and %.300q", text, code, said)
 			}
-		}
-	})
-}
-
-// older answers the calls of api.Services as release 0.2.0 does.
-type older struct{ *fake }
-
-func (older) StartWorkload(context.Context, string) (api.Workload, error) {
-	return api.Workload{}, errs.New(errs.NotFound, "this coordinator has no POST /v1/workloads/web/start").
-		WithNext("use the same version of drover on both sides")
-}
-
-func TestAnOlderCoordinatorIsToBeUpgraded(t *testing.T) {
-	withTypist(t, func(f *fake) api.Coordinator { return older{f} }, func(ty typist) {
-		if code, said := ty.typed("", "start", "web"); code != errs.Unavailable.ExitCode() || !strings.Contains(said, "→ upgrade drover") {
-			t.Errorf("it ends with %d and %q", code, said)
 		}
 	})
 }

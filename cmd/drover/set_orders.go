@@ -97,7 +97,7 @@ func (a *app) releaseSet(ctx context.Context, c *cluster, set render.Set) error 
 		if w.Protection != nil {
 			return errs.New(errs.Conflict, "%s is protected, and its restore points would go", w.Name).WithNext("drover unprotect set/%s, then repeat the command", set.Name)
 		}
-		if _, err := c.Calls().HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true}); err != nil {
+		if _, err := c.HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true}); err != nil {
 			return err
 		}
 	}

@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"time"
 
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
+	"drover/internal/model/routes"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
@@ -15,15 +17,13 @@ import (
 // NewClient returns a Coordinator that calls through c (see link.Pool.HTTP). It returns the coordinator's own errors.
 // If the coordinator is unreachable or the connection breaks, it returns errs.Unavailable, and the call may still have
 // taken effect.
-//
-// The result has all calls of the API; CallsOf gives access to them.
 func NewClient(c *http.Client) Coordinator {
 	straight := *c
 	straight.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return client{http: &straight}
 }
 
-// client implements Calls by sending requests. This file has its methods of Coordinator; routes.go has the others.
+// client implements Calls by sending requests.
 type client struct {
 	rpc.Seal
 	http *http.Client
@@ -293,4 +293,138 @@ func (c client) Renew(ctx context.Context, key string) (RenewReply, error) {
 
 func (c client) Join(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	return callJoin(ctx, c.http, req)
+}
+
+func (c client) StartWorkload(ctx context.Context, name string) (Workload, error) {
+	return callStartWorkload(ctx, c.http, name)
+}
+
+func (c client) RestartWorkload(ctx context.Context, name string, grace time.Duration) (Workload, error) {
+	return callRestartWorkload(ctx, c.http, name, graceCall{grace})
+}
+
+func (c client) UpdateWorkload(ctx context.Context, name string, req UpdateRequest) (Updated, error) {
+	return callUpdateWorkload(ctx, c.http, name, req)
+}
+
+func (c client) Release(ctx context.Context, name string) (Removal, error) {
+	return callRelease(ctx, c.http, name)
+}
+
+func (c client) HandBack(ctx context.Context, name string, req HandBackRequest) (HandedBack, error) {
+	return callHandBack(ctx, c.http, name, req)
+}
+
+func (c client) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
+	return callRearm(ctx, c.http, host, req)
+}
+
+func (c client) Examine(ctx context.Context, req ExamineRequest) (DoctorReport, error) {
+	return callExamine(ctx, c.http, req)
+}
+
+func (c client) SetRecoveryKey(ctx context.Context, req RecoveryKeyRequest) error {
+	return callSetRecoveryKey(ctx, c.http, req)
+}
+
+func (c client) RotatePointKeys(ctx context.Context, workloads []string) ([]string, error) {
+	return callRotatePointKeys(ctx, c.http, namesCall{workloads})
+}
+
+func (c client) Backup(ctx context.Context, w io.Writer) error {
+	return callBackup(ctx, c.http, writeTo(w))
+}
+
+func (c client) ScheduleBackups(ctx context.Context, s BackupSchedule) (Backups, error) {
+	return callScheduleBackups(ctx, c.http, s)
+}
+
+func (c client) Unknown(ctx context.Context) ([]Unknown, error) {
+	return callUnknown(ctx, c.http)
+}
+
+func (c client) WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error) {
+	return callWrappedKeys(ctx, c.http, name)
+}
+
+func (c client) TakeOver(ctx context.Context, name string, req TakeOverRequest) (TakenOver, error) {
+	return callTakeOver(ctx, c.http, name, req)
+}
+
+func (c client) OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error) {
+	all := []workerapi.OffsitePoint{}
+	err := callOffsitePoints(ctx, c.http, offsiteCall{name, from}, func(p workerapi.OffsitePoint) error {
+		all = append(all, p)
+		return nil
+	})
+	return all, err
+}
+
+func (c client) FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error {
+	return callFetchPoint(ctx, c.http, name, req, progress)
+}
+
+func (c client) VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error {
+	return callVerifyOffsite(ctx, c.http, name, rpc.None{}, progress)
+}
+
+func (c client) PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error {
+	return callPointFiles(ctx, c.http, name, req, send)
+}
+
+func (c client) Prepare(ctx context.Context, host string, req PrepareRequest, send func(Preparation) error) error {
+	return callPrepare(ctx, c.http, host, req, send)
+}
+
+func (c client) VerifyPoints(ctx context.Context, name string) (Verified, error) {
+	return callVerifyPoints(ctx, c.http, name)
+}
+
+func (c client) Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return callUnmanaged(ctx, c.http, q)
+}
+
+func (c client) Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return callDiscover(ctx, c.http, q)
+}
+
+func (c client) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {
+	return callUnmanagedRules(ctx, c.http)
+}
+
+func (c client) ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error) {
+	return callChangeUnmanaged(ctx, c.http, change)
+}
+
+func (c client) Networks(ctx context.Context) ([]Network, error) {
+	return callNetworks(ctx, c.http)
+}
+
+func (c client) AddNetwork(ctx context.Context, n routes.Network) (Network, error) {
+	return callAddNetwork(ctx, c.http, n)
+}
+
+func (c client) RemoveNetwork(ctx context.Context, name string) error {
+	_, err := callRemoveNetwork(ctx, c.http, name)
+	return err
+}
+
+func (c client) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return callTransit(ctx, c.http, host)
+}
+
+func (c client) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return callCutTransit(ctx, c.http, host)
+}
+
+func (c client) RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error {
+	return callRecoverSite(ctx, c.http, req, f)
+}
+
+func (c client) StopSite(ctx context.Context, req SiteRequest) error {
+	return callStopSite(ctx, c.http, req)
+}
+
+func (c client) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
+	return callExec(ctx, c.http, name, req)
 }

@@ -43,12 +43,12 @@ func validWorkload(name string) error { return workload.ValidName("service", nam
 
 func validMigration(id string) error { return migration.ID(id).Valid() }
 
-// NewHandler serves the API from CallsOf(c). It calls authorize with the caller's context before it reads the request.
+// NewHandler serves the API from c. It calls authorize with the caller's context before it reads the request.
 func NewHandler(c Coordinator, authorize func(ctx context.Context, need Need) error) http.Handler {
-	mux, all := http.NewServeMux(), CallsOf(c)
+	mux := http.NewServeMux()
 	for _, r := range Routes {
 		inner := http.NewServeMux()
-		r.serve(inner, r.Pattern, all)
+		r.serve(inner, r.Pattern, c)
 		mux.HandleFunc(r.Pattern, func(w http.ResponseWriter, req *http.Request) {
 			if err := authorize(req.Context(), r.Need); err != nil {
 				rpc.WriteError(w, err)

@@ -178,7 +178,7 @@ func (d *driver) call(a Action) func(context.Context) answer {
 	case Confirm:
 		return func(ctx context.Context) answer {
 			if a.Keep { // a worker before format 10 cannot, and ends its tree
-				if err := workerapi.CallsOf(w).KeepSource(ctx, d.id, a.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
+				if err := w.KeepSource(ctx, d.id, a.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
 					return answer{role: a.Role, err: err}
 				}
 			}

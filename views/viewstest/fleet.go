@@ -22,10 +22,8 @@ const ada = "operator:ada:admin"
 
 // Fleet implements the read calls that views use. It must not be changed during a call.
 type Fleet struct {
-	// They are nil: any other call is a mistake.
+	// It is nil: any other call is a mistake.
 	api.Coordinator
-	api.Discoverer
-	api.Networker
 
 	All  api.Overview
 	text string

@@ -32,7 +32,7 @@ func (f *Fleet) Doctor(_ context.Context, name, to string) (api.DoctorReport, er
 	return r, nil
 }
 
-// Unmanaged implements api.Discoverer.
+// Unmanaged implements api.Calls.
 func (f *Fleet) Unmanaged(_ context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
 	return []api.Unmanaged{{Host: q.Hosts[0], Services: []api.Service{
 		{Service: workerapi.Service{Name: "nginx.service", Pid: 702, Ports: []string{"80", "443"}}},
@@ -40,7 +40,7 @@ func (f *Fleet) Unmanaged(_ context.Context, q api.UnmanagedQuery) ([]api.Unmana
 	}}}, nil
 }
 
-// Networks implements api.Networker.
+// Networks implements api.Calls.
 func (f *Fleet) Networks(context.Context) ([]api.Network, error) {
 	inner := routes.Network{Name: "inner", Range: netip.MustParsePrefix("10.88.0.0/16"), MTU: 1450}
 	return []api.Network{{Network: inner, Workloads: 12, Lacking: map[string]string{"node-3": f.text}}}, nil

@@ -42,7 +42,7 @@ func (f *Fleet) withSets(o api.Overview, q api.OverviewQuery) api.Overview {
 	return o
 }
 
-// Discover implements api.Discoverer. A released Fleet value has it and Maintain, so neither takes a pointer.
+// Discover implements api.Calls.
 func (f Fleet) Discover(_ context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
 	unit := func(name, set, port string, way api.Way, why ...workerapi.Finding) api.Service {
 		return api.Service{

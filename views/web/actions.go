@@ -193,7 +193,7 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if err == nil {
-		err = q.dryRun(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, form, s.options.Moves}, p)
+		err = q.dryRun(ctx, order{s.cluster.Coordinator(), p.Name, form, s.options.Moves}, p)
 	}
 	if p.Detail = q; q.Found != nil || q.Maintenance != nil {
 		template = q.Name
@@ -250,7 +250,7 @@ func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 	if err == nil && r.ParseForm() != nil { // a target that was lost must not become "anywhere"
 		err = errs.New(errs.Invalid, "the form cannot be read")
 	}
-	switch o := (order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.PostForm, s.options.Moves}); {
+	switch o := (order{s.cluster.Coordinator(), p.Name, r.PostForm, s.options.Moves}); {
 	case err != nil:
 	case r.PostForm.Has(stepField):
 		s.serveQuestion(w, r)

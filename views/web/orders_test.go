@@ -59,7 +59,7 @@ func (n *noted) Maintain(ctx context.Context, spec api.MaintenanceSpec, dryRun b
 // withOrders runs a test with a function that posts a form, and returns the page that follows once nothing more happens.
 func withOrders(t *testing.T, f func(t *testing.T, s *Server, n *noted, post func(string, url.Values) string)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &noted{Calls: api.CallsOf(viewstest.New(4, "")), hold: make(chan struct{})}
+		n := &noted{Calls: viewstest.New(4, ""), hold: make(chan struct{})}
 		s := newServer(t, n, true)
 		s.options.Orders = n
 		f(t, s, n, func(path string, form url.Values) string {

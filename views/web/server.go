@@ -163,7 +163,7 @@ func (s *Server) servePage(w http.ResponseWriter, req *http.Request, r route) {
 	case p.Cluster.Leader == "":
 		r.template = "health" // nothing else is known, and empty lists would lie
 	case r.read != nil:
-		p.Detail, err = r.read(ctx, api.CallsOf(s.cluster.Coordinator()), p)
+		p.Detail, err = r.read(ctx, s.cluster.Coordinator(), p)
 	}
 	s.render(w, p, r.template, err)
 }

@@ -174,7 +174,7 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		"mute":   `/v1/mutes {"code":"x","for_ns":3600000000000}`, "unmute": `/v1/mutes {"code":"x","for_ns":0}`,
 	}
 	var w wire
-	client := api.CallsOf(api.NewClient(&http.Client{Transport: &w}))
+	client := api.NewClient(&http.Client{Transport: &w})
 	c := acting{client}
 	reads, controls := newServer(t, c, false), newServer(t, c, true)
 	for _, a := range actions {
@@ -201,7 +201,7 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 
 func TestWhatCannotMoveLiveMovesColdIfThatIsChosen(t *testing.T) {
 	var w wire
-	client := api.CallsOf(api.NewClient(&http.Client{Transport: &w}))
+	client := api.NewClient(&http.Client{Transport: &w})
 	s := newServer(t, acting{client}, true)
 	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Move x to") || !strings.Contains(page, `value="cold">`) {
 		t.Errorf("after a NO-GO:\n%s", page)

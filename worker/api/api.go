@@ -5,109 +5,15 @@
 package api
 
 import (
-	"context"
-	"io"
 	"time"
 
 	"drover/engine"
 	"drover/engine/track"
-	"drover/internal/crypto/atrest"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 )
-
-// Worker is one host's agent. Every call is idempotent: repeating one that succeeded succeeds and changes nothing.
-// Errors are errs.Error values, on both sides of the wire. A call that carries an epoch older than the newest the
-// worker has seen for that workload is refused with errs.Conflict.
-//
-// This interface is released and never changes. Calls extends it.
-type Worker interface {
-	// Host describes this host, and Workloads lists its trees. Heartbeats carry both, too.
-	Host(ctx context.Context) (HostFacts, error)
-	Workloads(ctx context.Context) ([]workload.Status, error)
-	// Command starts a maintenance command, at most once per order ID, and returns its state.
-	Command(ctx context.Context, order CommandOrder) (CommandState, error)
-
-	// Start starts or adopts spec's tree and returns when it runs.
-	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
-	// Stop asks the program to end, with signal or else in its own way. With a grace it is killed after that time. Without
-	// one, a program that does not end is left running, and that is an error. The workload stays listed as exited.
-	Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error)
-	// Remove forgets an exited workload and its files; force stops it first.
-	Remove(ctx context.Context, name string, force bool) error
-	// RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one,
-	// or one of an older epoch, which is killed if it runs. It fails with errs.Conflict for the current copy. Volumes
-	// are treated as after a move away, unless keepFiles is set.
-	RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error
-	// Continue resumes a stopped tree. epoch is the one at which this host owns the workload. A fenced tree, whose
-	// workload moved away, is refused (errs.Refused) unless epoch is newer than its own.
-	Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
-	// Logs copies the workload's output to w; with follow until ctx is done or the tree has exited.
-	Logs(ctx context.Context, name string, opts LogOptions, w io.Writer) error
-
-	// Checkpoint writes a complete image of the tree into dir on this host (absolute; made 0700, must not exist or be
-	// empty).
-	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (CheckpointReport, error)
-	// Restore restores a workload from a checkpoint directory. No workload of that name may be alive here. key decrypts
-	// a restore point; checkpoints need none.
-	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error)
-
-	// Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits
-	// for an order in progress. If the order was carried out, nothing changes and the status has its epoch. Otherwise
-	// the order is refused if it still arrives.
-	Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
-
-	// Protect makes this host take restore points of a local workload, until it stops running here or Unprotect is
-	// called. A later call replaces an earlier one. Status.Points shows the progress.
-	Protect(ctx context.Context, name string, p Protection) error
-	// Unprotect stops taking restore points. If none were being taken, it lets boots start the workload's service
-	// again.
-	Unprotect(ctx context.Context, name string) error
-	// Points lists the restore points that this host keeps of a workload, the newest first.
-	Points(ctx context.Context, name string) ([]Point, error)
-	// DropPoints removes all of a workload's restore points from this host.
-	DropPoints(ctx context.Context, name string) error
-	// MovePoints hands a workload's restore points over to another host and returns once the other host has them. A
-	// repeated call resumes an interrupted one.
-	MovePoints(ctx context.Context, name string, m PointsMove) error
-	// Cede stops the service manager from starting an exited workload. It refuses if the service is running again.
-	Cede(ctx context.Context, name string) error
-	// Holder returns the machine that answers a short probe for a workload's address, or "" if none does.
-	Holder(ctx context.Context, name string, at Address) (string, error)
-	// Drill restores a workload from a point that this host keeps, in a network of its own and with copies of its
-	// files, and removes it again.
-	Drill(ctx context.Context, name string, req DrillRequest) (DrillReport, error)
-	// Probe runs health probes against a local workload.
-	Probe(ctx context.Context, name string, req ProbeRequest) (ProbeReport, error)
-
-	// Inspect returns what a host must provide to take a workload. It changes nothing.
-	Inspect(ctx context.Context, name string) (Inventory, error)
-	// Judge checks files, pids, ports, CPU features, memory and versions to see whether this host can take a tree with
-	// that inventory. It changes nothing.
-	Judge(ctx context.Context, inv Inventory) ([]Finding, error)
-
-	// Open opens this host's session of a migration and returns when it is ready: a target has made its reservation,
-	// and a source starts its rounds. No other call creates a session.
-	Open(ctx context.Context, req OpenRequest) (SessionState, error)
-	// Session returns a session's state, or errs.NotFound.
-	Session(ctx context.Context, id migration.ID) (SessionState, error)
-	// Watch calls f with each event after sequence number after, until the session ends, ctx is done or f fails. Events
-	// are kept for the life of the session, but of consecutive progress events only the newest.
-	Watch(ctx context.Context, id migration.ID, after uint64, f func(Event) error) error
-	// CutOver lets a source that said StepReady freeze its tree.
-	CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error
-	// Decide delivers the verdict and returns once it has been carried out. Commit releases a target's tree, and the
-	// answer has the time; a source only records it and stays held for probation. Abort and Reclaim roll the session
-	// back. epoch is the verdict's: e for Abort, e+1 for Commit, e+2 for Reclaim.
-	Decide(ctx context.Context, id migration.ID, v migration.Verdict, epoch migration.Epoch) (SessionState, error)
-	// Confirm ends a committed session: a source's tree gets its final state, a target drops its images. Only then may a
-	// source be dead.
-	Confirm(ctx context.Context, id migration.ID, epoch migration.Epoch) (SessionState, error)
-	// SetBandwidth limits what a source sends, in bytes a second on the wire; 0 is no limit. It takes effect at once.
-	SetBandwidth(ctx context.Context, id migration.ID, bytesPerSecond int64) error
-}
 
 // HostFacts is a host's description of itself.
 type HostFacts struct {

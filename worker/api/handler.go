@@ -9,12 +9,12 @@ import (
 	"drover/internal/rpc/call"
 )
 
-// NewHandler serves CallsOf(w) to clients made by NewClient. It does no authentication, because its listener admits
+// NewHandler serves w to clients made by NewClient. It does no authentication, because its listener admits
 // only coordinators. It validates names and ids first, so w can use them in paths.
 func NewHandler(w Worker) http.Handler {
-	mux, all := http.NewServeMux(), CallsOf(w)
+	mux := http.NewServeMux()
 	for _, h := range handlers {
-		h.serve(mux, h.pattern, all)
+		h.serve(mux, h.pattern, w)
 	}
 	return mux
 }

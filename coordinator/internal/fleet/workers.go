@@ -78,10 +78,10 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 // certificate.
 func (f *Fleet) Worker(h record.Host) workerapi.Calls {
 	if f.reach != nil {
-		return workerClient{workerapi.CallsOf(f.reach(f.node.Pool, h)), f, h.Name}
+		return workerClient{f.reach(f.node.Pool, h), f, h.Name}
 	}
 	client := f.node.Pool.HTTP(h.Address, pki.Worker(h.Name).String())
-	return workerClient{workerapi.CallsOf(workerapi.NewClient(generation.Stamped(client, f.node.Generation()))), f, h.Name}
+	return workerClient{workerapi.NewClient(generation.Stamped(client, f.node.Generation())), f, h.Name}
 }
 
 // Facts returns the host's last reported facts, or asks the host if it has not reported to this leader yet.

@@ -22,7 +22,7 @@ var routes = []string{
 // Handler serves the role's routes from all. It passes other requests to refuse.
 func Handler(all api.Calls, refuse http.Handler) http.Handler {
 	none := api.NewClient(&http.Client{Transport: rpc.Refusing{Err: forbidden("make this call")}})
-	limited := api.NewHandler(podCalls{api.CallsOf(none), all}, func(context.Context, api.Need) error { return nil })
+	limited := api.NewHandler(podCalls{none, all}, func(context.Context, api.Need) error { return nil })
 	mux := http.NewServeMux()
 	mux.Handle("/", refuse)
 	for _, pattern := range routes {

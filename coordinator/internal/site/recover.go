@@ -2,7 +2,6 @@ package site
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -37,24 +35,21 @@ type Cluster interface {
 // run is one recovery of a site.
 type run struct {
 	req   api.SiteRequest
-	find  func(context.Context) (api.Coordinator, error)
+	from  Cluster
 	tell  func(api.SiteResult)
 	slots chan struct{} // for recoveries
 
 	mu      sync.Mutex
-	from    Cluster
 	results []api.SiteResult
 }
 
 // Recover recovers the workloads of a site that are not running, probes all of them, and calls tell whenever a result
-// changes. If the coordinator from becomes unavailable, find returns another. The leader passes nil for find.
+// changes.
 //
 // A stage is over when all its workloads work, all have ended, or its time is up. Restores still in progress then
 // continue, and Recover waits for them at the end.
-func Recover(
-	ctx context.Context, req api.SiteRequest, from Cluster, find func(context.Context) (api.Coordinator, error), tell func(api.SiteResult),
-) {
-	s := &run{req: req, from: from, find: find, tell: tell, slots: make(chan struct{}, recoverAtOnce), results: req.Waiting()}
+func Recover(ctx context.Context, req api.SiteRequest, from Cluster, tell func(api.SiteResult)) {
+	s := &run{req: req, from: from, tell: tell, slots: make(chan struct{}, recoverAtOnce), results: req.Waiting()}
 	var all sync.WaitGroup
 	defer all.Wait()
 	InOrder(ctx, req.Groups, func(first int, stage api.Group) bool {
@@ -107,7 +102,7 @@ func (s *run) bring(ctx context.Context, i int, m api.GroupMember, until time.Ti
 func (s *run) insist(ctx context.Context, i int, m api.GroupMember, until time.Time) error {
 	var contradicted time.Time
 	for {
-		w, err := s.coordinator().Workload(ctx, m.Workload)
+		w, err := s.from.Workload(ctx, m.Workload)
 		if err == nil {
 			err = s.start(ctx, i, w, until)
 		}
@@ -118,16 +113,13 @@ func (s *run) insist(ctx context.Context, i int, m api.GroupMember, until time.T
 		if err != nil && kind == errs.Conflict && contradicted.IsZero() {
 			contradicted = time.Now()
 		}
-		transient := kind == errs.Unavailable && !errors.Is(err, rpc.ErrUnknownCall) ||
+		transient := kind == errs.Unavailable ||
 			kind == errs.Conflict && time.Since(contradicted) < conflictWithin
 		if err == nil || !transient || ctx.Err() != nil || time.Now().After(until) {
 			return err
 		}
 		s.set(i, func(r *api.SiteResult) { r.Waits = err.Error() })
 		wait.Sleep(ctx, tryAgain)
-		if kind == errs.Unavailable {
-			s.findLeader(ctx)
-		}
 	}
 }
 
@@ -165,7 +157,7 @@ func (s *run) start(ctx context.Context, i int, w api.Workload, until time.Time)
 		return errs.New(errs.Failed, "its group timed out before it could start").WithNext("raise the group's time limit (key within)")
 	}
 	s.set(i, func(r *api.SiteResult) { r.State, r.Waits = api.SiteRecovering, "" })
-	done, err := s.coordinator().Recover(ctx, w.Name, s.req.Options(w.Owner))
+	done, err := s.from.Recover(ctx, w.Name, s.req.Options(w.Owner))
 	if err == nil {
 		s.set(i, func(r *api.SiteResult) {
 			r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
@@ -195,18 +187,14 @@ func (s *run) ask(ctx context.Context, i int, w api.Workload, m api.GroupMember,
 	for _, p := range asked {
 		s.set(i, func(r *api.SiteResult) { r.State, r.Waits = api.SiteAsked, api.ProbesText(p.Probes...) })
 		for {
-			report, err := s.coordinator().Probe(ctx, w.Name, p)
-			switch {
-			case errors.Is(err, rpc.ErrUnknownCall):
-				return errs.New(errs.Refused, "the coordinators run an older release, which cannot ask %s whether it works", w.Name).
-					WithNext("upgrade them")
-			case err != nil:
+			report, err := s.from.Probe(ctx, w.Name, p)
+			if err != nil {
 				return err
 			}
 			if report.Error == "" {
 				break
 			}
-			if now, err := s.coordinator().Workload(ctx, w.Name); err == nil && down(now.Status.State) {
+			if now, err := s.from.Workload(ctx, w.Name); err == nil && down(now.Status.State) {
 				return errs.New(errs.Failed, "%s", report.Error).WithNext("%s", report.Next)
 			}
 			why := report.Error // names the time of this call, not that of the stage
@@ -231,27 +219,6 @@ func runs(s workload.State) bool {
 // down reports whether a workload in that state will not answer without intervention.
 func down(s workload.State) bool {
 	return s == workload.Exited || s == workload.Lost || s == workload.Stopped || s == workload.Fenced
-}
-
-// coordinator returns the coordinator in use.
-func (s *run) coordinator() Cluster {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.from
-}
-
-// findLeader looks for a coordinator that knows who leads.
-func (s *run) findLeader(ctx context.Context) {
-	if s.find == nil {
-		return
-	}
-	found, err := s.find(ctx)
-	if err != nil { // there is no leader yet
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.from = found
 }
 
 func (s *run) result(i int) api.SiteResult {

@@ -125,7 +125,7 @@ func (s *Sites) beginLocked(ctx context.Context, req api.SiteRequest) *followed 
 	go func() {
 		defer stop()
 		defer context.AfterFunc(s.lead, stop)()
-		Recover(ctx, req, s.cluster, nil, func(change api.SiteResult) { s.publish(r, change) })
+		Recover(ctx, req, s.cluster, func(change api.SiteResult) { s.publish(r, change) })
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.runs, keyOf(req))

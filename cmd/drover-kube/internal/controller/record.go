@@ -159,5 +159,5 @@ func (c *Controller) findCoordinator(ctx context.Context) (api.Calls, error) {
 	if err != nil {
 		return nil, err
 	}
-	return api.CallsOf(found), nil
+	return found, nil
 }
