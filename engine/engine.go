@@ -23,10 +23,6 @@ type Engine interface {
 	// Probe returns the engine's features on this host. It changes nothing. The first call may take a second.
 	Probe(ctx context.Context) (Features, error)
 
-	// PreDump writes the pages that changed since req.Parent, or all pages without a parent. It always leaves the tree
-	// running. Without Features.SoftDirty it fails with ErrNoTracking.
-	PreDump(ctx context.Context, req PreDumpRequest) (Stats, error)
-
 	// Dump freezes the tree, writes its images and returns with the tree held: everything is written, no thread runs,
 	// and the final state is not applied yet. The hold lasts until Commit or Abort, even if ctx ends.
 	Dump(ctx context.Context, req DumpRequest) (Hold, error)
@@ -79,9 +75,9 @@ type Features struct {
 	Version   string `json:"version"` // "4.2.1"
 	Path      string `json:"path,omitempty"`
 	Kernel    string `json:"kernel"`
-	SoftDirty bool   `json:"soft_dirty"`           // PreDump works
+	SoftDirty bool   `json:"soft_dirty"`           // the kernel has soft-dirty bits
 	WPAsync   bool   `json:"wp_async"`             // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
-	DirtyBits bool   `json:"dirty_bits,omitempty"` // track.NewSoftDirty works without an engine
+	DirtyBits bool   `json:"dirty_bits,omitempty"` // track.NewSoftDirty works
 	LazyPages bool   `json:"lazy_pages"`           // CRIU and userfaultfd support lazy dumps and restores
 	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`
@@ -247,20 +243,6 @@ type Outlet struct {
 	Greeting string `json:"greeting,omitempty"`
 }
 
-// PreDumpRequest describes one round of CRIU's own pre-dump.
-type PreDumpRequest struct {
-	Tree    Tree
-	Options Options
-	// FinalState must be "" or migration.Running; anything else is refused.
-	FinalState migration.FinalState
-	// Images is an open, empty directory; the engine does not close it.
-	Images *os.File
-	// Parent is the path of the previous round's directory, absolute or relative to Images, "" for a first round.
-	Parent string
-	// Pages is where the pages go; see DumpRequest.Pages.
-	Pages *os.File
-}
-
 // DumpRequest asks for a final dump.
 type DumpRequest struct {
 	Tree    Tree
@@ -269,7 +251,6 @@ type DumpRequest struct {
 	// hold. If the tree keeps running, copy its files during the hold, including image.LinkRemaps.
 	FinalState migration.FinalState
 	Images     *os.File // an open, empty directory; the engine does not close it
-	Parent     string   // as for PreDumpRequest; "" unless rounds were made by PreDump
 
 	// Pages is a connected stream socket on which the engine speaks CRIU's page-server protocol as the client
 	// (image.ServePages is the other end). The engine closes its own copies before Dump returns; the caller closes this
@@ -280,7 +261,7 @@ type DumpRequest struct {
 	// image.PEPresent. The caller reads it with track.OpenStill from the held tree, whose memory does not change until
 	// the verdict. Only a lazy restore accepts such images.
 	//
-	// Pages and Parent must be unset (errs.Invalid). Without Features.LazyPages, or if the tree has too much memory,
+	// Pages must be nil (errs.Invalid). Without Features.LazyPages, or if the tree has too much memory,
 	// the dump fails with ErrNotLazy (errs.Refused) before it touches the tree, and can be retried without Lazy.
 	Lazy bool
 
@@ -307,8 +288,8 @@ type DumpRequest struct {
 
 // Check returns an error if the request contradicts itself.
 func (r DumpRequest) Check() error {
-	if r.Lazy && (r.Pages != nil || r.Parent != "") {
-		return errs.New(errs.Invalid, "dump pid %d: a lazy dump leaves the pages to the caller and takes neither a socket for them nor a parent", r.Tree.Pid)
+	if r.Lazy && r.Pages != nil {
+		return errs.New(errs.Invalid, "dump pid %d: a lazy dump leaves the pages to the caller and takes no socket for them", r.Tree.Pid)
 	}
 	return nil
 }
@@ -352,7 +333,7 @@ type Stats struct {
 	Restore      time.Duration `json:"restore_ns,omitempty"`
 	PagesScanned uint64        `json:"pages_scanned,omitempty"`
 	PagesWritten uint64        `json:"pages_written,omitempty"`
-	PagesParent  uint64        `json:"pages_parent,omitempty"` // skipped because the parent image has them
+	PagesParent  uint64        `json:"pages_parent,omitempty"` // only in stored reports of moves that used CRIU's pre-dump
 	// CRIUTasks counts the threads, first ones included, that a held dump has left to CRIU. With Options.CarryTasks,
 	// CRIUReason tells a person why.
 	CRIUTasks  int    `json:"criu_tasks,omitempty"`

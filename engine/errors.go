@@ -12,7 +12,6 @@ var (
 	ErrBusy        = errors.New("the tree is already being dumped")
 	ErrDecided     = errors.New("the hold has already ended with the opposite verdict")
 	ErrLost        = errors.New("the engine's process died while it held the tree")
-	ErrNoTracking  = errors.New("the kernel has no soft-dirty tracking")
 	ErrBadImage    = image.ErrBadImage
 	ErrUnsupported = errors.New("the tree uses something that cannot be dumped")
 	ErrMoment      = image.ErrMoment // a retry may succeed

@@ -242,14 +242,11 @@ func routesDoc() string {
 func finalStatesDoc() string {
 	var b strings.Builder
 	b.WriteString("| operation | default | alternatives |\n|---|---|---|\n")
-	for _, op := range []migration.Operation{migration.OpPreDump, migration.OpMigrationDump, migration.OpSnapshotDump, migration.OpRestore} {
+	for _, op := range []migration.Operation{migration.OpMigrationDump, migration.OpSnapshotDump, migration.OpRestore} {
 		states := migration.FinalStates(op)
 		var more []string
 		for _, s := range states[1:] {
 			more = append(more, string(s))
-		}
-		if len(more) == 0 {
-			more = []string{"none"}
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", op, states[0], strings.Join(more, ", "))
 	}

@@ -96,7 +96,6 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	d.kills = d.final == migration.Dead && d.tree.Cgroup != "" && hasTerminal(d.tree.Pid)
 	opts.LeaveStopped = new(d.final == migration.Stopped || d.kills)
 	opts.IrmapScanPaths = watchedPaths(req.Tree)
-	setParent(opts, req.Parent)
 	usePages(opts)
 	if d.confined, err = d.engine.confine(ctx, d.s, req.Tree, req.Options, opts); err == nil {
 		err = errors.Join(d.configure(opts), d.filterLate())

@@ -25,10 +25,9 @@ import (
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
-	"drover/internal/model/migration"
 )
 
-// defaultTimeout bounds a pre-dump, and how long CRIU may take to carry a verdict out.
+// defaultTimeout bounds how long CRIU may take to carry a verdict out.
 const defaultTimeout = 60 * time.Second
 
 // Config configures an Engine.
@@ -71,58 +70,6 @@ func New(c Config) *Engine {
 	}
 	return e
 }
-
-// PreDump implements engine.Engine.
-func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error) {
-	var none engine.Stats
-	if _, err := req.FinalState.Resolve(migration.OpPreDump); err != nil {
-		return none, err
-	}
-	if !softDirty() {
-		return none, errs.New(errs.Refused, "pre-dump of pid %d: %w", req.Tree.Pid, engine.ErrNoTracking).WithNext("use the hash tracker, which works on any kernel")
-	}
-	if err := mayDump(req.Tree); err != nil {
-		return none, err
-	}
-	if err := e.makeInjectionSites(ctx, req.Tree); err != nil {
-		return none, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
-	defer cancel()
-	s, err := startFrom(besideTree(req.Tree, req.Options), forked{timeout: finishTime}, e.path, req.Images, pagesFile(req.Pages)...)
-	if err != nil {
-		return none, e.startFailed(err)
-	}
-	defer s.kill()
-	opts := options(req.Options, s.images, preDumpLog)
-	opts.Pid = new(int32(req.Tree.Pid))
-	opts.TrackMem = new(true)
-	setParent(opts, req.Parent)
-	setPages(opts, req.Pages)
-	if _, err := e.confine(ctx, s, req.Tree, req.Options, opts); err != nil {
-		return none, err
-	}
-	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_SINGLE_PRE_DUMP.Enum(), Opts: opts}, goOn)
-	if err == nil && resp.GetSuccess() {
-		return s.dumpStats(), nil
-	}
-	err = failure(fmt.Sprintf("pre-dump pid %d", req.Tree.Pid), s.images, preDumpLog, resp, err)
-	shutDownPages(req.Pages)
-	_ = s.leave(undoTime) // else it is killed, and its child goes on
-	if s.kill(); s.cutShort {
-		return none, errs.New(errs.KindOf(err), "%w; its child had not ended %s later and was killed", err, finishTime).
-			WithNext("check the service: one of its processes may have died")
-	}
-	return none, err
-}
-
-const (
-	preDumpLog = "pre-dump.log"
-	// finishTime is how long CRIU's pre-dump child may keep running after a cancellation or after CRIU was killed.
-	// Threads of the tree run the child's injected code for about 100 ms per GiB, and killing the child then would kill
-	// their process too. The child locks no network and changes no socket, so there is nothing to undo.
-	finishTime = time.Minute
-)
 
 // goOn answers every notification with "true".
 func goOn(*rpc.CriuNotify) (ok, hold bool) { return true, false }
@@ -174,13 +121,6 @@ func pagesFile(pages *os.File) []*os.File {
 func setPages(opts *rpc.CriuOpts, pages *os.File) {
 	if pages != nil {
 		opts.Ps = &rpc.CriuPageServerInfo{Fd: new(int32(firstFD))}
-	}
-}
-
-func setParent(opts *rpc.CriuOpts, parent string) {
-	if parent != "" {
-		opts.ParentImg = new(parent)
-		opts.TrackMem = new(true)
 	}
 }
 

@@ -144,10 +144,6 @@ var catalogue = []signature{
 		"CRIU may not read the limits of a process of another user", "give the worker CAP_SYS_RESOURCE"),
 	sig("late filter", `suspending seccomp failed: Operation not permitted`, errs.Failed, engine.ErrMoment,
 		"it set a seccomp filter while it was about to be dumped", "try again: the dump then begins with the filter known"),
-	sig("tracking", `Tracking memory is not available|BUG at criu/mem.c:45|Mem dirty tracking.*not`, errs.Refused, engine.ErrNoTracking,
-		"the kernel has no soft-dirty tracking", "use --tracker hash, which works on any kernel"),
-	sig("parent", `Pid-reuse detection failed: no parent inventory|No parent image found|Can't open parent`, errs.Failed, engine.ErrBadImage,
-		"the images of the round before are missing", "start the migration again"),
 	sig("gone", `Can't (?:find|open) (?:task|proc).*No such (?:process|file)|No such process|/proc/(\d+).*No such file or directory|Unable to open /proc/`, errs.NotFound, engine.ErrGone,
 		"the service, or one of its processes, ended meanwhile", "see `drover show SERVICE` for how it ended"),
 

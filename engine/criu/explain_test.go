@@ -41,8 +41,6 @@ var lines = []struct{ name, line, want string }{
 	{"mount", `(00.021034) Error (criu/mount.c:988): mnt: Mount 412 ./sys/fs/bpf (master_id: 0 shared_id: 0) is unreachable`, "mount"},
 	{"rlimit", `(00.004343) Error (criu/cr-dump.c:307): Can't get rlimit 0: Operation not permitted`, "CAP_SYS_RESOURCE"},
 	{"late filter", `(00.057226) Error (compel/src/lib/ptrace.c:27): suspending seccomp failed: Operation not permitted`, "seccomp filter"},
-	{"tracking", `(00.000000) Error (criu/config.c:1187): Tracking memory is not available. Consider omitting --track-mem option.`, "--tracker hash"},
-	{"parent", `(00.019731) Error (criu/mem.c:369): Pid-reuse detection failed: no parent inventory, check warnings in get_parent_inventory`, "round before"},
 	{"gone", `(00.000801) Error (criu/proc_parse.c:2450): Can't open proc file: No such process`, "ended meanwhile"},
 	{"build id", `(00.017801) Error (criu/files-reg.c:1931): File usr/lib/x86_64-linux-gnu/libc-2.41.so has bad build-ID`, "libc-2.41.so differs"},
 	{"size", `(00.019811) Error (criu/files-reg.c:1993): File var/log/access.log has bad size 0 (expect 315)`, "0 bytes here and had 315"},

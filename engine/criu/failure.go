@@ -110,7 +110,7 @@ func lastErrors(log string) string {
 
 // isConsequence reports whether an error line only repeats that something failed earlier.
 func isConsequence(text string) bool {
-	for _, s := range []string{"Dumping FAILED", "Restoring FAILED", "RLIMIT_NOFILE for self", "exited, status=", "killed by signal", "Pre-dumping FAILED", "Can't wait or bad status"} {
+	for _, s := range []string{"Dumping FAILED", "Restoring FAILED", "RLIMIT_NOFILE for self", "exited, status=", "killed by signal", "Can't wait or bad status"} {
 		if strings.Contains(text, s) {
 			return true
 		}

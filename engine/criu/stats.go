@@ -26,7 +26,6 @@ func (s *swrk) dumpStats() engine.Stats {
 		Frozen:       time.Duration(st.GetFrozenTime()) * time.Microsecond,
 		PagesScanned: st.GetPagesScanned(),
 		PagesWritten: st.GetPagesWritten(),
-		PagesParent:  st.GetPagesSkippedParent(),
 	}
 }
 

@@ -45,17 +45,14 @@ type swrk struct {
 
 	external []string // resources that the next answer adds to those of the request
 
-	forked   forked
-	workers  *os.File // pipe that reaches EOF when CRIU and all its children have exited; nil without a timeout
-	cutShort bool     // its children were killed at the timeout; valid once gone is closed
+	forked forked
 }
 
 // forked says what happens to CRIU's children if they outlive it. The zero value kills them, because they would wait
 // for CRIU forever.
 type forked struct {
-	lives   bool          // the children are a restored tree, and are not killed
-	timeout time.Duration // how long they may keep running before they are killed
-	by      *launcher     // starts CRIU and so inherits the survivors; nil if this process does
+	lives bool      // the children are a restored tree, and are not killed
+	by    *launcher // starts CRIU and so inherits the survivors; nil if this process does
 }
 
 // firstFD is the descriptor number, in CRIU, of the first file passed to start. The RPC socket is 3.
@@ -97,15 +94,6 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 	s.cmd = exec.Command(path, "--no-default-config", "swrk", "3")
 	s.cmd.Stderr = s.stderr
 	s.cmd.ExtraFiles = append([]*os.File{theirs}, files...)
-	if rest.timeout > 0 {
-		ours, inherited, err := os.Pipe()
-		if err != nil {
-			return nil, fmt.Errorf("make a pipe for criu: %w", err)
-		}
-		defer inherited.Close()
-		s.workers, s.beside = ours, append(s.beside, ours)
-		s.cmd.ExtraFiles = append(s.cmd.ExtraFiles, inherited)
-	}
 	s.cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}
 	if oldkernel.Lacks(6, 7) {
 		s.cmd.Env = append(s.cmd.Env, "CRIU_FAULT=135") // FI_DONT_USE_PAGEMAP_SCAN
@@ -167,11 +155,6 @@ func (s *swrk) endGroup() {
 		if err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOWAIT, nil); !errors.Is(err, unix.EINTR) {
 			break
 		}
-	}
-	if s.workers != nil {
-		_ = s.workers.SetReadDeadline(time.Now().Add(s.forked.timeout)) // where it cannot be set, the read fails at once
-		_, err := s.workers.Read(make([]byte, 1))
-		s.cutShort = !errors.Is(err, io.EOF)
 	}
 	_ = unix.Kill(-pid, unix.SIGKILL) // the group still contains CRIU's zombie
 }
@@ -381,7 +364,7 @@ func (s *swrk) close() {
 	s.kill()
 }
 
-// kill kills the process and waits for it. It also waits for CRIU's children, for up to forked.timeout.
+// kill kills the process and waits for it.
 func (s *swrk) kill() {
 	s.conn.Close()
 	_ = s.cmd.Process.Kill() // it may have ended

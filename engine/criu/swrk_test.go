@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,43 +105,6 @@ func TestAConversationEndsWithCRIUThoughTheTreeLives(t *testing.T) {
 func TestWhatADumpsCRIUHasForkedEndsWithIt(t *testing.T) {
 	pid := impostor(t, forks).child(t)
 	testwait.Until(t, "its child has ended", func() bool { return unix.Kill(pid, 0) != nil || zombie(pid) })
-}
-
-// A pre-dump is made by a child, which has threads of the tree run its code: killed with CRIU, it would take a process along.
-func TestWhatAPreDumpsCRIUHasForkedFinishesFirst(t *testing.T) {
-	dir := t.TempDir()
-	word, done := filepath.Join(dir, "word"), filepath.Join(dir, "done")
-	if err := unix.Mkfifo(word, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	say, err := os.OpenFile(word, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer say.Close()
-	s := impostorThat(t, forked{timeout: time.Minute}, fmt.Sprintf("(read word <%s; echo >%s) & kill -9 $$", word, done))
-	testwait.Until(t, "CRIU is dead", func() bool { return zombie(s.cmd.Process.Pid) })
-	if s.ended() {
-		t.Error("CRIU has ended before its child")
-	}
-	if _, err := say.WriteString("go on\n"); err != nil {
-		t.Fatal(err)
-	}
-	s.kill()
-	if _, err := os.Stat(done); err != nil || s.cutShort {
-		t.Errorf("its child has not finished: %v, cut short %t", err, s.cutShort)
-	}
-}
-
-func TestWhatAPreDumpsCRIUHasForkedDoesNotStayForEver(t *testing.T) {
-	s := impostorThat(t, forked{timeout: time.Millisecond}, "(exec sleep 1000 2>&-) & kill -9 $$")
-	if <-s.gone; !s.cutShort {
-		t.Error("what did not end was not cut short")
-	}
-	s.workers.SetReadDeadline(time.Now().Add(testwait.Limit))
-	if _, err := s.workers.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("its child lives: %v", err)
-	}
 }
 
 // zombie says whether the process has ended and nobody has reaped it.

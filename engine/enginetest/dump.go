@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -270,48 +269,4 @@ func dumpLost(b *bench) {
 	b.wantRunning()
 	b.images = b.newImages()
 	b.dumpDead()
-}
-
-func preDump(b *bench) {
-	f, err := b.e.Probe(b.ctx())
-	if err != nil {
-		b.Fatal(err)
-	}
-	stats, err := b.e.PreDump(b.ctx(), engine.PreDumpRequest{Tree: b.s.Tree(), Options: b.s.Options(), Images: b.images})
-	switch {
-	case !f.SoftDirty && !errors.Is(err, engine.ErrNoTracking):
-		b.Errorf("without soft-dirty: %v", err)
-	case f.SoftDirty && err != nil:
-		b.Errorf("with soft-dirty: %v", err)
-	}
-	b.wantRunning()
-	if !f.SoftDirty {
-		return
-	}
-	first := b.images
-	b.images = b.newImages()
-	req := b.request(migration.Dead)
-	if req.Parent, err = filepath.Rel(b.images.Name(), first.Name()); err != nil {
-		b.Fatal(err)
-	}
-	h, err := b.e.Dump(b.ctx(), req)
-	if err != nil {
-		b.Fatal(err)
-	}
-	if final := b.commit(h); final.PagesWritten >= stats.PagesWritten || final.PagesParent == 0 {
-		b.Errorf("the final dump wrote %d pages of %d, %d are in the parent", final.PagesWritten, stats.PagesWritten, final.PagesParent)
-	}
-	b.wantGone()
-	b.commit(b.restore(migration.Running))
-	b.wantRunning()
-}
-
-func preDumpNonsense(b *bench) {
-	for _, final := range []migration.FinalState{migration.Dead, migration.Stopped} {
-		_, err := b.e.PreDump(b.ctx(), engine.PreDumpRequest{Tree: b.s.Tree(), Options: b.s.Options(), Images: b.images, FinalState: final})
-		if errs.KindOf(err) != errs.Invalid {
-			b.Errorf("%s: %v", final, err)
-		}
-	}
-	b.wantRunning()
 }

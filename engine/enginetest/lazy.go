@@ -180,16 +180,11 @@ func lazyDumpStates(b *bench) {
 
 func lazyDumpNonsense(b *bench) {
 	_, client := b.socketPair()
-	for name, spoil := range map[string]func(*engine.DumpRequest){
-		"a socket for the pages": func(r *engine.DumpRequest) { r.Pages = client },
-		"a parent":               func(r *engine.DumpRequest) { r.Parent = "../before" },
-	} {
-		req := b.request(migration.Dead)
-		req.Lazy = true
-		spoil(&req)
-		if _, err := b.e.Dump(b.ctx(), req); errs.KindOf(err) != errs.Invalid {
-			b.Errorf("%s: %v", name, err)
-		}
+	req := b.request(migration.Dead)
+	req.Lazy = true
+	req.Pages = client
+	if _, err := b.e.Dump(b.ctx(), req); errs.KindOf(err) != errs.Invalid {
+		b.Errorf("with a socket for the pages: %v", err)
 	}
 	b.wantRunning()
 }

@@ -39,9 +39,6 @@ func Run(t *testing.T, g Ground) {
 		{"a lost restore never runs and can be aborted", restoreLost},
 		{"a tree can be moved again and again", moveAgain},
 
-		{"a pre-dump leaves the tree running or is refused", preDump},
-		{"a pre-dump refuses other final states", preDumpNonsense},
-
 		{"a lazy dump leaves the memory in the held tree", forLazy(lazyDumpLeavesMemory)},
 		{"a lazy dump takes no socket and no parent", lazyDumpNonsense},
 		{"an error at the freeze aborts a lazy dump", forLazy(lazyDumpAtFreeze)},

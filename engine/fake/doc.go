@@ -1,4 +1,4 @@
-// Package fake dumps simulated process trees, for tests that need images or soft-dirty tracking without root or CRIU.
+// Package fake dumps simulated process trees, for tests that need images without root or CRIU.
 //
 // It speaks the page-server protocol and writes image directories that image.Check accepts. It cannot restore. Start
 // with New, Engine.Start and Engine.Tick.

@@ -29,15 +29,9 @@ const (
 
 func (p *proc) space() image.Space { return image.Space{Kind: image.Process, ID: uint64(p.Pid)} }
 
-// writeMemory sends the memory to pages, or writes it into images. With a parent, pages unchanged since then become
-// holes.
-func (tr *tree) writeMemory(ctx context.Context, images, pages *os.File, parent string) (stats engine.Stats, err error) {
+// writeMemory sends the memory to pages, or writes it into images.
+func (tr *tree) writeMemory(ctx context.Context, images, pages *os.File) (stats engine.Stats, err error) {
 	dir := osfile.Path(images)
-	if parent != "" {
-		if err := os.Symlink(parent, filepath.Join(dir, "parent")); err != nil {
-			return stats, err
-		}
-	}
 	var sink image.PageSink = &files{dir: dir}
 	if pages != nil {
 		conn, err := net.FileConn(pages)
@@ -55,15 +49,9 @@ func (tr *tree) writeMemory(ctx context.Context, images, pages *os.File, parent 
 		var b [image.PageSize]byte
 		for n := range p.Pages {
 			stats.PagesScanned++
-			if parent != "" && !tr.dirty[place{p.Pid, p.address(n)}] {
-				stats.PagesParent++
-				err = sink.Hole(p.address(n), image.PEParent, 1)
-			} else {
-				stats.PagesWritten++
-				p.page(n, b[:])
-				err = sink.Run(p.address(n), image.PEPresent, b[:])
-			}
-			if err != nil {
+			stats.PagesWritten++
+			p.page(n, b[:])
+			if err := sink.Run(p.address(n), image.PEPresent, b[:]); err != nil {
 				return stats, err
 			}
 		}

@@ -22,13 +22,6 @@ const (
 
 type tree struct {
 	procs []*proc
-	dirty map[place]bool // pages written since the last pre-dump
-}
-
-// place identifies a page of a process.
-type place struct {
-	pid  int
-	addr uint64
 }
 
 type proc struct {
@@ -40,7 +33,7 @@ type proc struct {
 
 // Start creates a running tree.
 func (e *Engine) Start(s Spec) engine.Tree {
-	tr := &tree{dirty: map[place]bool{}}
+	tr := &tree{}
 	for i := range cmp.Or(s.Processes, 3) {
 		tr.procs = append(tr.procs, &proc{Pid: i + 1, Parent: min(i, 1), Pages: make([]int, cmp.Or(s.Pages, 64))})
 	}
@@ -57,7 +50,6 @@ func (e *Engine) Tick(n int) {
 				p.Work++
 				page := p.Work % len(p.Pages)
 				p.Pages[page] = p.Work
-				tr.dirty[place{p.Pid, p.address(page)}] = true
 			}
 		}
 	}

@@ -5,13 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/internal/linux/image"
 	"drover/internal/linux/mmwatch"
 )
+
+// NewSoftDirty returns an Exact tracker that finds written pages by the kernel's soft-dirty bits. It needs
+// engine.Features.DirtyBits. It hashes shared memory and the processes that it cannot watch, which RoundStats names.
+func NewSoftDirty(t engine.Tree) Tracker { return newExact(t, bitsMethod{}, slog.Default()) }
 
 // bitsMethod reads and clears the kernel's soft-dirty bits.
 //

@@ -71,11 +71,8 @@
 //
 // # CRIU's pre-dump
 //
-// drover does not use CRIU's pre-dump, which trusts the bits alone. engine.Engine.PreDump and [NewSoftDirty] still
-// offer it. Workers up to 0.3.0 use it under the name softdirty, and only they report soft_dirty among their facts.
-//
-// A newer leader names wp or hash for such a source, and aborts the move if it falls back from wp to softdirty. If only
-// the target is newer, it refuses a move that would begin with softdirty, but cannot see a fallback.
+// drover does not use CRIU's pre-dump, which trusts the bits alone. It misses pages that mremap has moved together with
+// their page table, because the kernel sets no soft-dirty bits for them (move_normal_pmd in mm/mremap.c).
 //
 // # Tests
 //

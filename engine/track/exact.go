@@ -62,8 +62,6 @@ func newExact(t engine.Tree, m method, log *slog.Logger) *exactTracker {
 
 func (w *exactTracker) Name() string { return w.method.name() }
 
-func (w *exactTracker) Parent() string { return "" }
-
 func (w *exactTracker) Close() error {
 	for pid := range w.watched {
 		w.drop(pid)

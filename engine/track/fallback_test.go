@@ -19,9 +19,8 @@ type brittle struct {
 	closed int
 }
 
-func (b *brittle) Name() string   { return b.name }
-func (b *brittle) Parent() string { return "" }
-func (b *brittle) Close() error   { b.closed++; return nil }
+func (b *brittle) Name() string { return b.name }
+func (b *brittle) Close() error { b.closed++; return nil }
 
 func (b *brittle) Round(_ context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
 	if err := emit(image.Space{}, 0x1000, make([]byte, image.PageSize)); err != nil {

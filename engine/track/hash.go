@@ -31,8 +31,6 @@ type hashTracker struct {
 
 func (h *hashTracker) Name() string { return "hash" }
 
-func (h *hashTracker) Parent() string { return "" }
-
 func (h *hashTracker) Close() error {
 	h.hasher.close()
 	h.hasher = newHasher()

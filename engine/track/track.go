@@ -17,9 +17,6 @@ type Tracker interface {
 	// Each call passes up to 256 consecutive pages, and data is valid only during the call. Round handles processes
 	// that started or exited since. It stops at emit's first error and returns it.
 	Round(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) (RoundStats, error)
-	// Parent returns the last round's image directory for engine.DumpRequest.Parent, or "" if there is none. drover's
-	// own dumps take no parent.
-	Parent() string
 	// Close stops tracking and leaves no trace in the tree.
 	Close() error
 }
@@ -52,12 +49,11 @@ type RoundStats struct {
 	Mappings  uint64        `json:"mappings,omitempty"` // in all processes; 0 if unknown
 	Took      time.Duration `json:"took_ns"`
 	// Stopped is the longest time that the tracker stopped a thread, or held up a process's page faults. Stops counts
-	// all such times, and AllStopped is their sum. They exclude an engine's pre-dump.
+	// all such times, and AllStopped is their sum.
 	Stopped    time.Duration `json:"stopped_ns,omitempty"`
 	Stops      int           `json:"stops,omitempty"`
 	AllStopped time.Duration `json:"all_stopped_ns,omitempty"`
 	// Gone lists the spaces of processes that exited since earlier rounds read them. Their pages are no longer needed.
-	// An engine's pre-dump does not report them.
 	Gone []image.Space `json:"-"`
 	// Fallback explains to a user which tracker failed, or which processes are hashed instead of watched. It is "" if
 	// neither happened.

@@ -83,7 +83,7 @@ func drawPrograms(t *testing.T, tracker string, programs int) {
 		fixture.Check(t, mmwatch.Probe())
 		t.Run("events", eventsAreNoted)
 		open = func(tree engine.Tree) track.Exact {
-			exact, _ := track.AsExact(track.NewSoftDirty(nil, tree, engine.Options{}, ""))
+			exact, _ := track.AsExact(track.NewSoftDirty(tree))
 			return exact
 		}
 	}

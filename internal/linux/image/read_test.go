@@ -115,7 +115,7 @@ func TestASenderIsToldWhenTheServerGivesUp(t *testing.T) {
 // dumped is the directory of a whole dump, made by the model.
 func dumped(t *testing.T) string {
 	t.Helper()
-	e := fake.New(fake.Config{})
+	e := fake.New()
 	tree := e.Start(fake.Spec{Cgroup: "g"})
 	e.Tick(100)
 	e.Stop(tree, 2)

@@ -52,8 +52,6 @@ func TestFinalStates(t *testing.T) {
 		want FinalState
 		ok   bool
 	}{
-		{"", OpPreDump, Running, true},
-		{Dead, OpPreDump, "", false},
 		{"", OpMigrationDump, Dead, true},
 		{Running, OpMigrationDump, "", false},
 		{"", OpSnapshotDump, Running, true},

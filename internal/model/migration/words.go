@@ -27,7 +27,6 @@ const (
 type Operation string
 
 const (
-	OpPreDump       Operation = "pre-dump"
 	OpMigrationDump Operation = "migration dump" // applied to the source only after the verdict
 	OpSnapshotDump  Operation = "checkpoint"
 	OpRestore       Operation = "restore"
@@ -35,7 +34,6 @@ const (
 
 // finalStates lists what each operation may be asked for; the first is its default.
 var finalStates = map[Operation][]FinalState{
-	OpPreDump:       {Running},
 	OpMigrationDump: {Dead, Stopped},
 	OpSnapshotDump:  {Running, Stopped, Dead},
 	OpRestore:       {Running, Stopped},
@@ -53,9 +51,6 @@ func (s FinalState) Resolve(op Operation) (FinalState, error) {
 	}
 	if slices.Contains(allowed, s) {
 		return s, nil
-	}
-	if op == OpPreDump {
-		return "", errs.New(errs.Invalid, "final state %q makes no sense for a pre-dump: it is a look at a service that goes on running", s)
 	}
 	return "", errs.New(errs.Invalid, "a %s cannot leave a service %q", op, s).WithNext("choose one of %v", allowed)
 }

@@ -54,7 +54,7 @@ type Agent struct {
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal
-	tracker      func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
+	tracker      func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
 	directory    *uplink.Directory
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal

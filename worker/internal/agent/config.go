@@ -76,7 +76,7 @@ type Parts struct {
 	Workloads Workloads
 	Doctor    Doctor
 	Engine    engine.Engine // only used for Probe
-	Tracker   func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
+	Tracker   func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
 	Dial      link.DialFunc
 	Listener  func(address string) (net.Listener, error)
 	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.

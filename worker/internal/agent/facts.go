@@ -41,7 +41,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if f.Engine = can.Features; can.err != nil {
 		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
 	}
-	f.Engine.SoftDirty = false // to its peers, true marks an older worker, which would use CRIU's pre-dump
+	f.Engine.SoftDirty = false // a peer of protocol.Previous takes true for a worker that uses CRIU's pre-dump
 	if f.KernelLacks = kernel.Lacks(f.Engine); f.Engine.Unfit == "" {
 		f.Tracker, _ = track.Choose(f.Engine, "") // there is always a default
 	}

@@ -79,7 +79,7 @@ func (a *Agent) features(ctx context.Context) engine.Features {
 
 // chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
 // over.
-func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree, _ string) (track.Tracker, error) {
+func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {
 		return nil, can.err
@@ -94,7 +94,7 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 		case "wp":
 			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
 		case "softdirty":
-			return track.NewSoftDirty(nil, source.Tree(), engine.Options{}, "")
+			return track.NewSoftDirty(source.Tree())
 		}
 		return track.NewHash(source.Tree())
 	}, a.log), nil

@@ -18,15 +18,6 @@ func (c *Client) Probe(ctx context.Context) (engine.Features, error) {
 	return f, err
 }
 
-// PreDump implements engine.Engine in the keeper.
-func (c *Client) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error) {
-	files, pages := dumpFiles(req.Images, req.Pages)
-	req.Images, req.Pages = nil, nil
-	var s engine.Stats
-	err := c.call(ctx, opPreDump, preDumpBody{Request: req, Pages: pages}, files, &s)
-	return s, err
-}
-
 // Dump implements engine.Engine in the keeper. The keeper owns the hold, so it outlives this worker.
 func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	files, pages := dumpFiles(req.Images, req.Pages)

@@ -347,8 +347,8 @@ func TestAKillNeedsNoKeeper(t *testing.T) {
 
 func TestErrorsKeepTheirKindTheirNextStepAndTheirSentinel(t *testing.T) {
 	_, c := serving(t, &model{})
-	if _, err := c.PreDump(t.Context(), engine.PreDumpRequest{Images: images(t)}); !errors.Is(err, engine.ErrNoTracking) {
-		t.Errorf("pre-dump: %v", err)
+	if got := toWire(errs.New(errs.Refused, "dump: %w", engine.ErrNotLazy)).err(); !errors.Is(got, engine.ErrNotLazy) {
+		t.Errorf("the sentinel is lost: %v", got)
 	}
 	err := c.Continue(t.Context(), engine.Tree{Pid: 7}, []int{1, 2})
 	if errs.KindOf(err) != errs.Refused || err.Error() != "7 keeps [1 2]" || errs.NextOf(err) != "do this" {

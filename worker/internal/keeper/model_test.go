@@ -31,9 +31,6 @@ type model struct {
 func (m *model) Probe(context.Context) (engine.Features, error) {
 	return engine.Features{Engine: "model", Version: "1"}, nil
 }
-func (m *model) PreDump(context.Context, engine.PreDumpRequest) (engine.Stats, error) {
-	return engine.Stats{}, engine.ErrNoTracking
-}
 func (m *model) Dump(ctx context.Context, r engine.DumpRequest) (engine.Hold, error) {
 	m.asked(r.Lazy)
 	if r.BeforeFreeze != nil {

@@ -37,8 +37,6 @@ func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 		return nil, k.tree.watch(b.Pid, b.Birth)
 	case opProbe:
 		return k.engine.Probe(cl.ctx)
-	case opPreDump:
-		return k.preDump(cl, r, files)
 	case opDump:
 		return k.dump(cl, r, files)
 	case opFreeze:
@@ -95,17 +93,6 @@ func (k *keeper) start(r request, files []*os.File) (any, error) {
 	k.log.Info("the tree has been started", "pid", pid)
 	s, _ := k.tree.State()
 	return s, nil
-}
-
-func (k *keeper) preDump(cl *call, r request, files []*os.File) (any, error) {
-	b, err := body[preDumpBody](r)
-	if err != nil {
-		return nil, err
-	}
-	if b.Request.Images, b.Request.Pages, err = imagesAndPages(files, b.Pages); err != nil {
-		return nil, err
-	}
-	return k.engine.PreDump(cl.ctx, b.Request)
 }
 
 func (k *keeper) dump(cl *call, r request, files []*os.File) (any, error) {

@@ -40,7 +40,6 @@ const (
 	opStart     = "start"
 	opWatch     = "watch"
 	opProbe     = "probe"
-	opPreDump   = "predump"
 	opDump      = "dump"
 	opFreeze    = "freeze" // holds the tree like a dump, without CRIU
 	opRestore   = "restore"
@@ -87,10 +86,6 @@ type (
 		Launch Launch `json:"launch"`
 		NetNS  bool   `json:"net_ns"` // the first descriptor is the tree's network namespace
 	}
-	preDumpBody struct {
-		Request engine.PreDumpRequest `json:"request"`
-		Pages   bool                  `json:"pages"` // descriptors: images, pages if true
-	}
 	dumpBody struct {
 		Request dumpRequest `json:"request"`
 		Pages   bool        `json:"pages"`
@@ -126,7 +121,7 @@ type wireError struct {
 }
 
 var sentinels = map[string]error{
-	"gone": engine.ErrGone, "busy": engine.ErrBusy, "decided": engine.ErrDecided, "lost": engine.ErrLost, "no-tracking": engine.ErrNoTracking,
+	"gone": engine.ErrGone, "busy": engine.ErrBusy, "decided": engine.ErrDecided, "lost": engine.ErrLost,
 	"bad-image": engine.ErrBadImage, "unsupported": engine.ErrUnsupported, "conflict": engine.ErrConflict, "moment": engine.ErrMoment,
 	"not-lazy": engine.ErrNotLazy,
 }
@@ -202,16 +197,15 @@ type dumpRequest struct {
 	Tree       engine.Tree          `json:"tree"`
 	Options    engine.Options       `json:"options"`
 	FinalState migration.FinalState `json:"final_state"`
-	Parent     string               `json:"parent"`
 	Lazy       bool                 `json:"lazy,omitempty"`
 	LazyShared bool                 `json:"lazy_shared,omitempty"`
 	Timeout    time.Duration        `json:"timeout"`
 }
 
 func wireDump(r engine.DumpRequest) dumpRequest {
-	return dumpRequest{Tree: r.Tree, Options: r.Options, FinalState: r.FinalState, Parent: r.Parent, Lazy: r.Lazy, LazyShared: r.LazyShared, Timeout: r.Timeout}
+	return dumpRequest{Tree: r.Tree, Options: r.Options, FinalState: r.FinalState, Lazy: r.Lazy, LazyShared: r.LazyShared, Timeout: r.Timeout}
 }
 
 func (r dumpRequest) request(images, pages *os.File) engine.DumpRequest {
-	return engine.DumpRequest{Tree: r.Tree, Options: r.Options, FinalState: r.FinalState, Parent: r.Parent, Lazy: r.Lazy, LazyShared: r.LazyShared, Timeout: r.Timeout, Images: images, Pages: pages}
+	return engine.DumpRequest{Tree: r.Tree, Options: r.Options, FinalState: r.FinalState, Lazy: r.Lazy, LazyShared: r.LazyShared, Timeout: r.Timeout, Images: images, Pages: pages}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"drover/engine"
@@ -64,18 +62,15 @@ func (l *liveSource) dryRun(ctx context.Context) error { return l.precopy.dryRun
 // connect starts tracking dirty pages, opens the stream and creates the parts of a live move.
 func (l *liveSource) connect(ctx context.Context) (err error) {
 	s := l.src
-	rounds := filepath.Join(s.dir, "rounds")
-	if err := os.MkdirAll(rounds, 0o700); err != nil {
-		return errs.New(errs.Failed, "make image directory: %w", err)
-	}
-	if l.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
+	if l.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree); err != nil {
 		return errs.Wrap(err, "track dirty pages")
 	}
 	name := l.tracker.Name()
 	if err := s.openStream(ctx, name, track.FindShared(s.tree.Tree()).Pieces()); err != nil {
 		return err
 	}
-	_, exact := track.AsExact(l.tracker) // CRIU's pre-dump is not, and no exact tracker falls back to it
+	// Without DirtyBits, a leader of protocol.Previous takes softdirty for CRIU's pre-dump, and aborts the move.
+	_, exact := track.AsExact(l.tracker)
 	s.update(func(st *rules.Session) { st.Progress.DirtyBits = exact })
 	if s.req.Options.Tracker == "softdirty" && name != "softdirty" {
 		s.publish("using the tracker "+name+", because softdirty does not work on this host", func(*workerapi.SessionState) {})

@@ -38,9 +38,6 @@ func newLiveTarget(t *target) *liveTarget {
 }
 
 func (l *liveTarget) prepare() error {
-	if err := checkTracker(l.t.req); err != nil {
-		return err
-	}
 	return l.reserveMemory()
 }
 

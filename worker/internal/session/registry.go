@@ -40,7 +40,7 @@ type Config struct {
 	// (OpenRequest.Permit), bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)
 	// Tracker makes the tracker of that name ("" chooses the best one) for a tree; dir is an empty directory in memory.
-	Tracker func(ctx context.Context, name string, sourceTree tree.SourceTree, dir string) (track.Tracker, error)
+	Tracker func(ctx context.Context, name string, sourceTree tree.SourceTree) (track.Tracker, error)
 	// Images is a directory in memory (tmpfs), 0700, for the images of sources.
 	Images string
 	// MemoryFree returns the bytes of memory available for trees. Reservations are not subtracted.

@@ -27,9 +27,8 @@ func (p *Points) FilesOnly() bool { return p.filesOnly }
 // noMemory is the track.Tracker of a tree whose memory is not saved.
 type noMemory struct{}
 
-func (noMemory) Name() string   { return "none" }
-func (noMemory) Parent() string { return "" }
-func (noMemory) Close() error   { return nil }
+func (noMemory) Name() string { return "none" }
+func (noMemory) Close() error { return nil }
 
 func (noMemory) Round(context.Context, func(image.Space, uint64, []byte) error) (track.RoundStats, error) {
 	return track.RoundStats{}, nil

@@ -49,7 +49,7 @@ func BenchmarkPauses(b *testing.B) {
 // measurePauses takes restore points of a workload that nobody keeps, and returns how many milliseconds each step took: medians.
 func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, error) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	taking, err := h.PointsOf(ctx, s.Name, func(_ context.Context, _ string, source tree.SourceTree, _ string) (track.Tracker, error) {
+	taking, err := h.PointsOf(ctx, s.Name, func(_ context.Context, _ string, source tree.SourceTree) (track.Tracker, error) {
 		return track.NewWP(source.Tree(), keeper.StartInjector, log), nil
 	})
 	if err != nil {

@@ -27,7 +27,7 @@ import (
 )
 
 // watching is a Tracking by the wp tracker.
-func watching(_ context.Context, _ string, source tree.SourceTree, _ string) (track.Tracker, error) {
+func watching(_ context.Context, _ string, source tree.SourceTree) (track.Tracker, error) {
 	return track.NewWP(source.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
 }
 

@@ -26,10 +26,6 @@ func (m model) Probe(context.Context) (engine.Features, error) {
 	return engine.Features{Engine: "model", Version: "1", Kernel: "none"}, nil
 }
 
-func (m model) PreDump(context.Context, engine.PreDumpRequest) (engine.Stats, error) {
-	return engine.Stats{}, engine.ErrNoTracking
-}
-
 func (m model) Kill(_ context.Context, t engine.Tree) error {
 	if err := m.place.step("kill"); err != nil {
 		return err

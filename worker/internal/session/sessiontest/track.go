@@ -21,7 +21,7 @@ import (
 
 // Tracker creates a model tracker for session.Config. name is "model", or "softdirty", which fails during its first
 // round and falls back to "model", or "wp", which is a track.Exact and falls back only when a test fails its round.
-func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track.Tracker, error) {
+func Tracker(_ context.Context, name string, l tree.SourceTree) (track.Tracker, error) {
 	mine, ok := l.(sourceTree)
 	if !ok {
 		return nil, errors.New("not a tree of this world")
@@ -54,9 +54,8 @@ type tracker struct {
 	sent map[image.Space]map[uint64][]byte
 }
 
-func (t *tracker) Name() string   { return t.name }
-func (t *tracker) Parent() string { return "" }
-func (t *tracker) Close() error   { return t.tree.step("detach") }
+func (t *tracker) Name() string { return t.name }
+func (t *tracker) Close() error { return t.tree.step("detach") }
 
 func (t *tracker) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (track.RoundStats, error) {
 	st := track.RoundStats{Tracker: t.name}

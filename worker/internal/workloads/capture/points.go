@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"time"
 
 	"drover/engine"
@@ -22,8 +21,8 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// Tracking makes a tracker of a tree's memory, which may keep images in dir.
-type Tracking func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
+// Tracking makes a tracker of a tree's memory.
+type Tracking func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
 
 // Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
 // points.Guard.Suspend.
@@ -71,7 +70,6 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	}
 	t := &Taker{capturer: ca, e: e}
 	if t.Points, err = ca.newPoints(ctx, e, r, tracking); err != nil {
-		_ = os.RemoveAll(ca.roundsDir(name))
 		return nil, err
 	}
 	t.Sharers = t.sharers
@@ -94,26 +92,17 @@ func (ca *Capturer) newPoints(ctx context.Context, e *registry.Entry, r records.
 	if err != nil {
 		return nil, err
 	}
-	var tracker track.Tracker
-	if err = os.MkdirAll(ca.roundsDir(e.Name), 0o700); err == nil {
-		tracker, err = tracking(ctx, "", src, ca.roundsDir(e.Name))
-	}
+	tracker, err := tracking(ctx, "", src)
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", e.Name, err)
 	}
 	return snapshot.NewPoints(s, tracker, thawed)
 }
 
-// roundsDir returns the directory in which the tracker of a workload's restore points may keep images.
-func (ca *Capturer) roundsDir(name string) string {
-	return ca.Here.Images(".point-" + name + "-rounds")
-}
-
 // Close implements points.Taker.
 func (t *Taker) Close() {
 	t.Points.Close()
 	t.capturer.copied.Delete(t.e.Name)
-	_ = os.RemoveAll(t.capturer.roundsDir(t.e.Name))
 }
 
 // Take implements points.Taker. with freezes the members of a set at one instant. If this tree's freeze has to be
