@@ -108,6 +108,8 @@ func (k *keeper) clusters(ctx context.Context, names []string) error {
 		{"plain-points", k.unlessFirst(k.keylessCluster)},
 		{"rebuild", k.unlessFirst(k.rebuiltCluster)},
 		{"kinds", k.sinceThird(k.clusterOfKinds)},
+		{"extras", k.sinceFourth(k.clusterOfExtras)},
+		{"commands", k.sinceFourth(k.clusterOfCommands)},
 		{"pod", k.sinceThird(k.pod)},
 	}
 	var known []string

@@ -51,5 +51,8 @@ func (k *keeper) pod(ctx context.Context) (err error) {
 		return err
 	}
 	contents["pods.json"] = filepath.Join(l.Control.Path("/root"), "pods.json")
-	return k.pack("pod", contents)
+	if err := k.pack("pod", contents); err != nil || !k.fourth() {
+		return err
+	}
+	return k.claim(ctx, l)
 }

@@ -75,7 +75,7 @@ func (k *keeper) history(ctx context.Context) error {
 		return err
 	}
 	const points = workerDir + "/points/aged"
-	if err := k.holds(ctx, store.Path(points+"/last.json"), `"\d+":`); err != nil {
+	if err := k.holds(ctx, store.Path(points+"/last.json"), `"[\d/]+":`); err != nil {
 		return err
 	}
 	// The second copy is marked as unfinished while it is brought up to date. A stopped worker leaves it so.

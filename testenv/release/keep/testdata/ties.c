@@ -4,6 +4,10 @@
 //   segment KEY attaches System V memory, whose key is the argument's first letter
 //   serve PATH  accepts one connection on a unix socket
 //   call PATH   connects to one, and sends a word
+//   queue NAME  opens a POSIX message queue, and sends a word
+//   ipc KEY     raises a System V semaphore
+//   terminal PATH  opens the master of a pseudo-terminal
+//   database PATH  opens a file as SQLite does
 static long call(long number, long a, long b, long c, long d, long e)
 {
 	register long r10 __asm__("r10") = d, r8 __asm__("r8") = e, r9 __asm__("r9") = 0;
@@ -38,6 +42,15 @@ __attribute__((used)) static void run(char **stack)
 			fd = unix_socket(arg[1]);
 			call(42, fd, (long)&address, sizeof address, 0, 0); // connect
 			call(1, fd, (long)"word", 4, 0, 0);                 // write
+		} else if (arg[0][0] == 'q') {
+			call(242, call(240, (long)arg[1], 0102, 0600, 0, 0), (long)"word", 4, 0, 0); // mq_timedsend, mq_open
+		} else if (arg[0][0] == 'i') {
+			short up[3] = {0, 1, 0};
+			call(65, call(64, arg[1][0], 1, 01600, 0, 0), (long)up, 1, 0, 0); // semop, semget
+		} else if (arg[0][0] == 't') {
+			call(2, (long)arg[1], 0402, 0, 0, 0); // open with O_NOCTTY
+		} else if (arg[0][0] == 'd') {
+			call(2, (long)arg[1], 02400002, 0, 0, 0); // open with O_CLOEXEC and O_NOFOLLOW
 		} else if (arg[0][2] == 'g') {
 			*(char *)call(30, call(29, arg[1][0], 4096, 01600, 0, 0), 0, 0, 0, 0) = 1; // shmat, shmget
 		} else {
