@@ -96,7 +96,7 @@ const fleetCommands = `
 	prints network network add inner 10.88.0.0/16
 	prints plan-limit plan limit 20
 	prints host host limit alpha 100MB
-	prints host-keep host keep alpha exim4
+	prints host-keep host keep alpha unit
 	prints unmanaged cluster unmanaged
 	prints cordon cordon beta
 	prints cordon uncordon beta
