@@ -3,7 +3,6 @@ package points
 import (
 	"bufio"
 	"io"
-	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -36,7 +35,7 @@ func (s *sending) linkIsBehind() bool {
 
 // compressed returns a writer of changes to all of them.
 func compressed(all []*sending, slow bool) (io.WriteCloser, error) {
-	if slow || slices.ContainsFunc(all, func(s *sending) bool { return !s.s2 }) {
+	if slow {
 		return zstd.NewWriter(everybody(all), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	}
 	w := s2.NewWriter(everybody(all), s2.WriterConcurrency(1), s2.WriterBlockSize(s2Block))

@@ -46,10 +46,10 @@ func unpack(t *testing.T, packed io.Reader) []byte {
 	return changes
 }
 
-func TestS2GoesOnlyOverFastLinksToHostsThatReadIt(t *testing.T) {
+func TestS2GoesOnlyOverFastLinks(t *testing.T) {
 	changes := bytes.Repeat([]byte("changes"), s2Block/3)
-	for _, c := range []struct{ reads, slow, s2 bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
-		packed := pack(t, changes, &sending{s2: c.reads}, c.slow)
+	for _, c := range []struct{ slow, s2 bool }{{false, true}, {true, false}} {
+		packed := pack(t, changes, &sending{}, c.slow)
 		if (packed[0] == s2First) != c.s2 || !bytes.Equal(unpack(t, bytes.NewReader(packed)), changes) {
 			t.Errorf("%+v: the stream begins with %x, or has other changes", c, packed[:4])
 		}

@@ -23,8 +23,7 @@
 // the previous point's.
 //
 // Changes are compressed with S2, or with zstd if the link carried the previous point at less than 30 MiB/s. Only time
-// in which TCP had a backlog ([drover/transfer]) counts. Both hosts compare a SHA-256 of the frames' keyed digests, or
-// of their content if one runs a release before 0.4.0.
+// in which TCP had a backlog ([drover/transfer]) counts. Both hosts compare a SHA-256 of the frames' keyed digests.
 //
 // Sockets are not locked, so no packet is lost. If the worker dies during the pause, the keeper resumes the tree at
 // once; unlike in a migration, no verdict can be pending.

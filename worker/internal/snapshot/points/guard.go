@@ -27,12 +27,6 @@ type Taker interface {
 	Close()
 }
 
-// WholeTaker is a Taker whose points can hold the tree's programs.
-type WholeTaker interface {
-	// SetWhole says whether all hosts that get the next point can restore such a one.
-	SetWhole(whole bool)
-}
-
 // ErrOver means that the workload no longer runs on this host, so no more points are taken.
 var ErrOver = errors.New("it does not run here any more")
 

@@ -34,9 +34,6 @@ func (g *Guard) point(
 			return taken, 0, err
 		}
 	}
-	if t, can := w.taker.(WholeTaker); can {
-		t.SetWhole(!slices.ContainsFunc(all, func(s *sending) bool { return !s.whole }))
-	}
 	out, err := compressed(all, w.slow)
 	if err != nil {
 		return taken, 0, err

@@ -37,7 +37,7 @@ func TestOnlyTheChangedPagesOfImagesAreSent(t *testing.T) {
 			}
 			var changes bytes.Buffer
 			must(s.Send(&changes, from))
-			must(applyTo(t.Context(), to, key, bytes.NewReader(pack(t, changes.Bytes(), &sending{s2: true}, false))))
+			must(applyTo(t.Context(), to, key, bytes.NewReader(pack(t, changes.Bytes(), &sending{}, false))))
 			f, err := os.Open(filepath.Join(to, "pages-1.img"))
 			if c.pages == "-" && os.IsNotExist(err) {
 				continue

@@ -25,7 +25,7 @@ type MoveConfig struct {
 	Host  string          // this one
 	Epoch migration.Epoch // of the permit
 	To    workerapi.PointHost
-	Key   atrest.Secret // the workload's; nil from an older leader
+	Key   atrest.Secret // the workload's
 	Copy  bool          // the points stay here too
 	Only  time.Time     // with Copy, the instant of the one point to send; zero for all
 	// Dial opens a channel to the other host.

@@ -22,8 +22,7 @@ type object struct {
 	Size int64  `json:"size,omitempty"`
 }
 
-// movePacked sends the packed ones of all points, and returns their directories. It sends none to a host of an earlier
-// release, which takes them only unpacked.
+// movePacked sends the packed ones of all points, and returns their directories.
 func (h *history) movePacked(ctx context.Context, all []workerapi.Point, cfg MoveConfig) (map[string]bool, error) {
 	packed := slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { _, is := packedIn(p.Dir); return !is })
 	i := slices.IndexFunc(packed, func(p workerapi.Point) bool { return !p.Time.IsZero() })
@@ -47,8 +46,8 @@ func (h *history) movePacked(ctx context.Context, all []workerapi.Point, cfg Mov
 	if err == nil {
 		err = hear(conn, &a)
 	}
-	if err = errors.Join(err, a.err()); err != nil || !a.Packed {
-		return moved, err
+	if err = errors.Join(err, a.err()); err != nil {
+		return nil, err
 	}
 	if err := h.repo.Export(ctx, to.sendObject); err != nil {
 		return nil, err
@@ -85,7 +84,7 @@ func (s *Store) receivePacked(ctx context.Context, o offer, conn net.Conn) (err 
 		return err
 	}
 	defer done()
-	err = say(conn, answer{Packed: true})
+	err = say(conn, answer{abilities: takesPacked})
 	for err == nil {
 		var next object
 		if err = hear(conn, &next); err != nil || next.Name == "" {

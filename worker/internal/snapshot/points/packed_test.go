@@ -1,15 +1,11 @@
 package points
 
 import (
-	"context"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"drover/internal/crypto/pki"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
@@ -58,24 +54,7 @@ func TestPackedPointsComeBackWithoutTheirDirectories(t *testing.T) {
 	}
 }
 
-// earlier is a connection on which an offer arrives as a release without repositories understands it.
-func earlier(conn net.Conn) net.Conn {
-	here, there := net.Pipe()
-	go func() {
-		defer there.Close()
-		var o offer
-		if hear(there, &o) == nil {
-			o.Packed = false
-			go func() { defer there.Close(); io.Copy(there, conn) }()
-			say(conn, o)
-			io.Copy(conn, there)
-		}
-		conn.Close()
-	}()
-	return here
-}
-
-func TestPackedPointsMovePackedOrToAnEarlierReleaseWhole(t *testing.T) {
+func TestPackedPointsMovePacked(t *testing.T) {
 	b := newBed(t, "beta", "gamma", "delta")
 	said := b.history()
 	move := MoveConfig{Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Dial: b.guard.cfg.Dial, Copy: true}
@@ -88,14 +67,10 @@ func TestPackedPointsMovePackedOrToAnEarlierReleaseWhole(t *testing.T) {
 		t.Errorf("%d points are packed", packed)
 	}
 	move.To.Host, move.Copy, move.Key = "delta", false, b.key
-	move.Dial = func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error) {
-		conn, err := b.guard.cfg.Dial(ctx, to, t)
-		return earlier(conn), err
-	}
 	if err := b.store("beta").Move(t.Context(), "db", move); err != nil {
 		t.Fatal(err)
 	}
-	if packed := b.hasAll("delta", said); packed > 0 || len(b.store("beta").Points("db")) > 0 {
+	if packed := b.hasAll("delta", said); packed < 3 || len(b.store("beta").Points("db")) > 0 {
 		t.Errorf("%d points are packed, and the source keeps %v", packed, b.store("beta").Points("db"))
 	}
 }

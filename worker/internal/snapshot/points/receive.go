@@ -86,7 +86,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	case !follows:
 		return errors.Join(errAll, say(conn, answer{All: true}))
 	default:
-		if err = say(conn, k.ready(in)); err == nil {
+		if err = say(conn, k.ready()); err == nil {
 			p, err = k.appendChanges(o, key, in)
 		}
 	}
@@ -119,9 +119,9 @@ func (k *kept) arrived() {
 	k.notebook.save()
 }
 
-// ready returns the answer that accepts an offer, whose changes are to come through in.
-func (k *kept) ready(in *frames) answer {
-	a := answer{S2: true, Whole: true, Keyed: in.keyed != nil}
+// ready returns the answer that accepts an offer.
+func (k *kept) ready() answer {
+	a := answer{abilities: takesNewPoints}
 	k.s.mu.Lock()
 	defer k.s.mu.Unlock()
 	if newest := k.newest(); newest != nil {
@@ -200,7 +200,7 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	if err := errors.Join(beginPoint(to.dir), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
 		return p, err
 	}
-	if err := say(conn, k.ready(in)); err != nil {
+	if err := say(conn, k.ready()); err != nil {
 		return p, err
 	}
 	var sealing *seal

@@ -122,7 +122,7 @@ func (h *history) shutDown(ctx context.Context) (done func(), err error) {
 // stage hands a point that has been saved to the uploader, or notes why it could not be saved.
 func (u *uploader) stage(p workerapi.Point, failed error) {
 	if _, packed := packedIn(p.Dir); failed == nil && !packed {
-		failed = errs.New(errs.Refused, "its restore points are not encrypted").WithNext("upgrade all coordinators")
+		failed = errs.New(errs.Refused, "its restore points are not encrypted")
 	}
 	if failed != nil {
 		u.noteFailure(errs.Wrap(failed, "prepare the copy"))

@@ -38,12 +38,11 @@ type offer struct {
 	// With are the workloads that are to have a point of the same instant. The one before stays until a verdict says
 	// that they have.
 	With []string `json:"with,omitempty"`
-	// Key encrypts the point where it is kept. A host of an earlier release does not know it, and keeps a plain point.
+	// Key encrypts the point where it is kept.
 	Key atrest.Secret `json:"key,omitempty"`
-	// Wrapped is stored with the point. A host of an earlier release does not know it either.
+	// Wrapped is stored with the point.
 	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
-	// Packed offers, with Moved, the source's repository instead of that one point. A host of an earlier release does not
-	// know it, and expects the point.
+	// Packed offers, with Moved, the source's repository instead of that one point.
 	Packed bool `json:"packed,omitempty"`
 	// Offsite is where the host is to copy points.
 	Offsite *workerapi.Offsite `json:"offsite,omitempty"`
@@ -51,7 +50,7 @@ type offer struct {
 	Order  uint64          `json:"order,omitempty"`
 	Line   migration.Epoch `json:"line,omitempty"`
 	Branch time.Time       `json:"branch,omitzero"`
-	// SumKey proposes a keyed digest of the changes: see frames.keyed.
+	// SumKey is the key of the changes' digest: see frames.keyed. A moved point has none.
 	SumKey []byte `json:"sum_key,omitempty"`
 }
 
@@ -80,16 +79,10 @@ type answer struct {
 	All bool `json:"all,omitempty"`
 	// Have says that the point that was to be moved is there already.
 	Have bool `json:"have,omitempty"`
-	// Packed accepts a repository.
-	Packed bool `json:"packed,omitempty"`
-	// S2 says that the changes may be compressed by S2. Every release reads zstd.
-	S2 bool `json:"s2,omitempty"`
-	// Whole says that the host can restore a point that has the tree's programs.
-	Whole bool `json:"whole,omitempty"`
-	// Keyed accepts offer.SumKey.
-	Keyed bool `json:"keyed,omitempty"`
 	// Number is that of the host's newest point, which the next one must exceed.
 	Number uint64 `json:"number,omitempty"`
+
+	abilities
 }
 
 func (a answer) err() error {
@@ -152,7 +145,7 @@ type frames struct {
 	keyed *blocksum.Summer
 }
 
-// summer returns what computes keyed sums of the offer's frames, or nil if it proposes none.
+// summer returns what computes keyed sums of the offer's frames, or nil if it has no key.
 func (o offer) summer() *blocksum.Summer {
 	if len(o.SumKey) != blocksum.KeySize {
 		return nil
@@ -229,13 +222,10 @@ type sending struct {
 	conn   net.Conn
 	frames *frames
 	err    error         // why it gets no more
-	s2     bool          // the host reads S2
 	waited time.Duration // for the link
 	hold   uint64        // for last
 	number uint64        // likewise; until then, the one that the host has answered
 
-	keyed    bool               // see answer
-	whole    bool               // see answer
 	contents workerapi.Contents // for last
 	started  time.Time          // for last
 }
@@ -249,15 +239,12 @@ var errHave = errors.New("the point is there already")
 // offerTo begins a point. The connection ends with ctx.
 func offerTo(ctx context.Context, host string, conn net.Conn, o offer) (*sending, error) {
 	context.AfterFunc(ctx, func() { conn.Close() })
-	s := &sending{host: host, conn: conn, frames: &frames{rw: conn, sum: sha256.New()}}
+	s := &sending{host: host, conn: conn, frames: &frames{rw: conn, sum: sha256.New(), keyed: o.summer()}}
 	if err := say(conn, o); err != nil {
 		return nil, s.failed(err)
 	}
 	if err := s.heard(); err != nil {
 		return nil, err
-	}
-	if s.keyed {
-		s.frames.keyed = o.summer()
 	}
 	return s, nil
 }
@@ -268,7 +255,7 @@ func (s *sending) heard() error {
 	if err := hear(s.conn, &a); err != nil {
 		return s.failed(err)
 	}
-	s.s2, s.whole, s.keyed, s.number = a.S2, a.Whole, a.Keyed, a.Number
+	s.number = a.Number
 	if a.All {
 		return errAll
 	}

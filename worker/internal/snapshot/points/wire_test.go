@@ -11,7 +11,7 @@ import (
 	"drover/internal/crypto/blocksum"
 )
 
-func TestTheDigestIsKeyedOnlyIfTheHostAcceptsThatAndFindsDamage(t *testing.T) {
+func TestTheDigestFindsDamageWithAndWithoutAKey(t *testing.T) {
 	key := blocksum.NewKey()
 	for _, c := range []struct{ keyed, damaged bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		near, far := net.Pipe()
@@ -20,12 +20,14 @@ func TestTheDigestIsKeyedOnlyIfTheHostAcceptsThatAndFindsDamage(t *testing.T) {
 		go func() {
 			var o offer
 			err := hear(far, &o)
-			if c.keyed {
-				in.keyed = o.summer()
-			}
-			answered <- errors.Join(err, say(far, answer{Keyed: c.keyed}))
+			in.keyed = o.summer()
+			answered <- errors.Join(err, say(far, answer{}))
 		}()
-		s, err := offerTo(t.Context(), "beta", near, offer{SumKey: key[:]})
+		var offered offer
+		if c.keyed {
+			offered.SumKey = key[:]
+		}
+		s, err := offerTo(t.Context(), "beta", near, offered)
 		if err = errors.Join(err, <-answered); err != nil {
 			t.Fatal(err)
 		}
