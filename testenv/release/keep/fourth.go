@@ -47,8 +47,8 @@ func (k *keeper) extras(ctx context.Context) error {
 		mkdir -p /srv/holder /srv/blog `+checkpointDir+`
 		printf 'SQLite format 3\0' >/srv/holder/db; truncate -s 512 /srv/holder/db
 		echo MOOD=calm >/etc/default/tended
-		unit tended still EnvironmentFile=/etc/default/tended
-		echo '0 0 1 7 * root systemctl reload tended' >/etc/cron.d/tended
+		unit tended still 'EnvironmentFile=/etc/default/tended\nStateDirectory=tended'
+		echo '0 0 1 7 * root tar cf /dev/null /var/lib/tended' >/etc/cron.d/tended
 		systemctl start docker
 		tar -c /usr/local/bin/still /usr/local/bin/ties | docker import - still
 		cd /srv/blog
@@ -64,7 +64,7 @@ func (k *keeper) extras(ctx context.Context) error {
 	}
 	err = k.sh(ctx, `
 		drover run holder --host alpha --volume /srv/holder:/data`+small+` -- ties queue letters ipc k terminal /dev/ptmx database /data/db
-		drover adopt tended --unit tended --host alpha
+		drover adopt tended --unit tended --host alpha --volume /var/lib/tended
 		drover adopt blog --container docker:blog-web-1 --host alpha
 		for name in holder tended blog; do drover checkpoint $name --dir `+checkpointDir+`/$name; done
 		drover run leased --host alpha --address 10.77.0.52/24`+small+` -- still
