@@ -32,8 +32,6 @@ type Traits struct {
 	GivenNetwork bool
 	// SetNetwork says that all members of the workload's set share one network namespace.
 	SetNetwork bool
-	// CarriesNetworks says that checkpoints define the manager's networks, which a restore creates if they are missing.
-	CarriesNetworks bool
 
 	// Recreated says that a manager creates the tree's cgroup, mounts and namespaces from its own records: on the target
 	// of a move or a restore, and whenever its user replaces the container. So drover has to carry those records, and to
@@ -76,7 +74,7 @@ func (s Spec) Traits() Traits {
 	t.OwnRoot, t.Transient = t.FromImage || s.Rootfs != "", s.Pod != nil
 	switch manager, _ := s.Container(); manager {
 	case Docker:
-		t.RecordFormat, t.CarriesNetworks = DockerFormat, true
+		t.RecordFormat = DockerFormat
 	case Kube:
 		t.RecordFormat = DockerFormat
 	}

@@ -127,7 +127,6 @@ func TestWhatAWorkloadSetInItsNetworkComesAlong(t *testing.T) {
 
 	g.Do(t, "checkpoint", "gateway", "--dir", "/var/tmp/gateway", "--final-state", "dead")
 	g.AwaitState(t, "gateway", workload.Exited)
-	hosttest.Run(t, g.Workers[0].Host, "sh", "-c", `grep -q '"format": *3' /var/tmp/gateway/drover-manifest.json`) // which older releases refuse
 	g.Do(t, "restore", "gateway", "--host", "alpha", "--dir", "/var/tmp/gateway")
 	g.isAsItWas(t, w, "after a restore", settings)
 

@@ -9,8 +9,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"drover/engine"
@@ -168,23 +166,15 @@ func (c *capture) sendFiles(ctx context.Context, options mirror.PassOptions, out
 
 // describe begins the manifest of a dump of the tree, whose current record is r.
 func (c *capture) describe(r records.Record, options engine.Options, final migration.FinalState) Manifest {
-	m := Manifest{Format: 1, Spec: r.Spec, Epoch: r.Epoch, Final: final, Engine: c.CRIU, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
+	m := Manifest{Format: format, Spec: r.Spec, Epoch: r.Epoch, Final: final, Engine: c.CRIU, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
 	m.Unit, m.Boots = r.Service.Name, r.Service.Boots
 	if r.State != workload.Stopped {
 		m.KeepStopped = resources.StoppedIn(r.Pids())
 	}
 	for _, d := range c.list().Distinct() {
-		m.Format, m.Copies = max(m.Format, 2), append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
-		if d.About == mirror.Part {
-			m.Format = sandboxFormat
-		}
+		m.Copies = append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
 	}
-	if options = c.beforeDump(r, options); options.FromInside() {
-		m.Format = sandboxFormat
-	}
-	if len(options.Segments) > 0 || slices.ContainsFunc(m.Copies, fileCopy.isSharedMemory) {
-		m.Format = max(m.Format, sandboxFormat)
-	}
+	options = c.beforeDump(r, options)
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()
 	return m
@@ -210,15 +200,6 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	hold, err := c.Engine.Dump(ctx, req)
 	if err != nil {
 		return nil, err
-	}
-	if treestate.AddsToNetwork(req.Images) {
-		m.Format = max(m.Format, networkFormat)
-	}
-	if m.Spec.Network != "" || m.Spec.Traits().CarriesNetworks {
-		m.Format = routedFormat
-	}
-	if m.Options.IPCState || files.Exists(filepath.Join(files.Through(req.Images), image.MessageQueues)) {
-		m.Format = queuesFormat
 	}
 	if c.Dumped != nil {
 		c.Dumped()

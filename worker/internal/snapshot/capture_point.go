@@ -59,9 +59,6 @@ func (p *Points) Close() {
 	_ = os.RemoveAll(p.Images)
 }
 
-// SetWhole implements points.WholeTaker.
-func (p *Points) SetWhole(whole bool) { p.whole.omitted = !whole }
-
 // First reports whether no point has been sent yet.
 func (p *Points) First() bool { return !p.sent.HasSent() }
 
@@ -100,7 +97,8 @@ func (p *Points) Dump(
 	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
 	req.Options.CarryConnections, p.hasConnections = !p.Host.CRIUConnections, connections
 	req.Options.CarryTasks = req.Options.CarryConnections && !p.Host.CRIUTasks
-	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
+	m.Point = true
+	m.Options.ClosedTCP = true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
 		if !p.warnedOfFull {

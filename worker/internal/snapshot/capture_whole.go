@@ -27,8 +27,6 @@ import (
 // whole is the part of a capture that makes it independent of the host that restores it. It works before and after the
 // pause, and sends nothing twice.
 type whole struct {
-	// omitted says that the capture is for a host of an earlier release, which could not restore a whole one.
-	omitted  bool
 	programs programs.Carrier
 	image    *storedImage // nil until it has been sent
 	setup    driver.Setup
@@ -52,10 +50,7 @@ func (c *capture) askManager(ctx context.Context) error {
 		}
 	}
 	begun := time.Now()
-	switch {
-	case c.whole.omitted && c.Record.Spec.Traits().FromImage:
-		return errs.New(errs.Refused, "a host that is to store its points could not restore a container").WithNext("upgrade drover there")
-	case c.whole.omitted || begun.Before(c.whole.askAgain):
+	if begun.Before(c.whole.askAgain) {
 		return nil
 	}
 	setup, err := c.Driver.Storer.Setup(ctx, c.Host, c.Record)
@@ -98,7 +93,7 @@ func (c *capture) describePaths(ctx context.Context) (err error) {
 
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
-	if !c.whole.omitted && !r.Spec.Traits().FromImage {
+	if !r.Spec.Traits().FromImage {
 		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
 		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
@@ -113,18 +108,14 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 			return err
 		}
 	}
-	if c.whole.omitted {
-		m.Contents.Lacks = "programs: a host that stores it runs an earlier release"
-		return nil
-	}
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
 	m.Links, m.Access = c.whole.links, c.whole.access
 	if len(m.Links) > 0 {
-		m.Format = max(m.Format, linksFormat)
+		m.Format = linksFormat
 	}
 	if m.Spec.Traits().FromImage {
 		err := c.sendImage(ctx, out)
-		m.Format, m.Image = max(m.Format, wholeFormat), c.whole.image
+		m.Image = c.whole.image
 		return err
 	}
 	steps, err := mirror.NewSteps(out, files.Programs)
@@ -139,9 +130,6 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		return errs.Wrap(err, "save its programs")
 	case m.Spec.Rootfs != "" && m.Spec.Rootfs != "/" && !m.HasRoot():
 		m.Contents = workerapi.Contents{Lacks: "the other files of its root, " + m.Spec.Rootfs}
-	}
-	if len(m.Copies) == 0 || slices.ContainsFunc(m.Programs, func(k programs.Kept) bool { return k.Nameless != "" }) {
-		m.Format = max(m.Format, wholeFormat)
 	}
 	return steps.End()
 }

@@ -37,31 +37,18 @@ const (
 	digestFile   = "drover-manifest.sha256"
 )
 
-// networkFormat is that of a tree which has added to its network. An older release refuses it, instead of restoring it
-// with its ports open.
-const networkFormat = 3
-
-// wholeFormat is that of a checkpoint that an older release could not restore without knowing of its programs or its
-// container. Others keep their format, and such a release takes the programs from its host.
-const wholeFormat = 4
-
-// sandboxFormat is that of a hardened service, which an older release would restore without its sandbox, and of a
-// workload with a volume that is a single file or with shared memory among its host's.
-const sandboxFormat = 5
-
-// routedFormat is that of a workload in a cluster network, whose address an older release would put on its own link.
-const routedFormat = 6
-
-// queuesFormat is that of a tree with POSIX message queues, or with System V objects whose creators matter. An older
-// release would restore it without them.
-const queuesFormat = 7
-
-// linksFormat is that of a workload that reaches a volume through a symbolic link, which an older release would not make.
-const linksFormat = 8
+// The formats that this release writes. legacy.go has the earlier ones.
+const (
+	// format is the newest that a host of protocol.Previous reads.
+	format = 7
+	// linksFormat is that of a workload that reaches a volume through a symbolic link. Such a host refuses it, because it
+	// would not make the link.
+	linksFormat = 8
+)
 
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
-	Format      int                  `json:"format"` // 1, 2 with copies of files, or one of the constants
+	Format      int                  `json:"format"`
 	Spec        workload.Spec        `json:"spec"`
 	Epoch       migration.Epoch      `json:"epoch"`
 	Final       migration.FinalState `json:"final_state"`
@@ -76,7 +63,7 @@ type Manifest struct {
 	Boots bool   `json:"boots,omitempty"`
 	// Setup is what its manager needs to run it on a host that does not have it.
 	Setup driver.Setup `json:"setup,omitzero"`
-	// Attached has its start files and jobs; see package workloads/attached. An older release restores it without them.
+	// Attached has its start files and jobs; see package workloads/attached.
 	Attached json.RawMessage `json:"attached,omitempty"`
 	// Links are the other paths by which it reaches its volumes. Access says who could reach the volumes.
 	Links  []workerapi.VolumeLink `json:"links,omitempty"`
@@ -182,7 +169,7 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 	if m.Image != nil {
 		size += m.Image.Bytes
 	}
-	if m.hasFiles() && !m.Point {
+	if !m.Point {
 		if err := unix.Syncfs(int(dir.File.Fd())); err != nil {
 			return "", 0, err
 		}
@@ -267,7 +254,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	case err == nil && m.Format > linksFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
-	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():
+	case err != nil || !m.fitsItsFormat() || len(m.Files) > maxImages || !m.copiesFit():
 		return m, torn(d.Path(), "its manifest cannot be read")
 	}
 	return m, nil
@@ -275,9 +262,6 @@ func (d *Dir) manifest() (Manifest, error) {
 
 // copiesFit reports whether the copies that the manifest lists are of volumes that can have one.
 func (m Manifest) copiesFit() bool {
-	if m.Format == 1 {
-		return len(m.Copies) == 0
-	}
 	met := map[int]bool{}
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
@@ -319,7 +303,7 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 		if err != nil {
 			return notOurs(dir, err)
 		}
-		if isImage(e.Name()) && !listed[e.Name()] || e.Name() == points.Files && !m.hasFiles() {
+		if isImage(e.Name()) && !listed[e.Name()] || e.Name() == points.Files && m.lacksFiles() {
 			return torn(dir, e.Name()+" does not belong to it")
 		}
 	}
@@ -359,9 +343,6 @@ func (m Manifest) comparePrograms(d *Dir) error {
 	}
 	return nil
 }
-
-// hasFiles reports whether its directory has points.Files.
-func (m Manifest) hasFiles() bool { return len(m.Copies) > 0 || m.Format >= wholeFormat }
 
 // digestOfCopy returns the digest and size of a volume's copy.
 func (d *Dir) digestOfCopy(ctx context.Context, volume int) (sum string, bytes int64, err error) {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -25,14 +23,6 @@ import (
 
 // networkImage is the file among the images that holds a networking. It is missing if there is nothing to save.
 const networkImage = "drover-network.img"
-
-// addedImage is there if the tree has added firewall rules, links, addresses or routes to its network.
-const addedImage = "drover-network-added.img"
-
-// AddsToNetwork reports whether the dumped tree has added firewall rules, links, addresses or routes to its network.
-func AddsToNetwork(images *os.File) bool {
-	return files.Exists(filepath.Join(files.Through(images), addedImage))
-}
 
 // afterBlackout is how long work that can wait is put off after a dump.
 const afterBlackout = 200 * time.Millisecond
@@ -99,12 +89,7 @@ func (found *networking) save(ns *netstate.Source, own netip.Addr, req engine.Du
 	if found.Multicast, err = sockets.ReadMulticast(pids); err != nil || ns == nil && len(found.Multicast) == 0 {
 		return err
 	}
-	if ns != nil {
-		if added := found.Namespace.Added(own); len(added) > 0 {
-			err = writeImage(req.Images, addedImage, added)
-		}
-	}
-	return errors.Join(err, writeImage(req.Images, networkImage, found))
+	return writeImage(req.Images, networkImage, found)
 }
 
 // restoreNetwork returns the hook that restores what dumpNetwork has saved. It configures the namespace before CRIU makes
