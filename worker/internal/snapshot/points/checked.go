@@ -12,17 +12,11 @@ import (
 )
 
 // The store's JSON objects begin with a field that has the checksum of all that follows it: a changed digit would still
-// parse. Earlier releases neither write nor read that field.
+// parse.
 
-var (
-	errUnchecked = errors.New("it has no checksum")
-	errChecksum  = errors.New("its checksum is wrong")
-)
+var errChecksum = errors.New("its checksum is wrong")
 
-const (
-	checkField     = `{"check":"`
-	uncheckedField = `{"format":` // is the first in the objects of earlier releases
-)
+const checkField = `{"check":"`
 
 func withCheck(rest []byte) []byte {
 	sum := sha256.Sum256(rest)
@@ -40,7 +34,7 @@ func readChecked(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if bytes.HasPrefix(text, []byte(uncheckedField)) {
+	if isUnchecked(text) {
 		return text, errUnchecked
 	}
 	_, rest, _ := bytes.Cut(text, []byte(","))

@@ -43,7 +43,7 @@
 //
 // A point is a checkpoint directory under points/ in the storing host's state directory. Memory is one sparse file,
 // memory/pages, with a 1 GiB region for each GiB of address space in use; the manifest maps them. memory/seal has the
-// point's seal.
+// point's seal. legacy.go has what differs in the points of earlier releases.
 //
 // Writing each page in place would be too slow for frequent points, so the host keeps three parts:
 //

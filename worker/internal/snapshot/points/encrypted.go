@@ -41,7 +41,7 @@ func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
 		return nil, err
 	case key == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted, and no key came with the order to restore it").
-			WithNext("upgrade all coordinators; they have the key as long as they know the service")
+			WithNext("the coordinators have the key as long as they know the service; otherwise the recovery key opens it: see drover take-over --help")
 	case key.For(id) == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted by another key than the service's").
 			WithNext("choose a point of this service: drover points; a service that was removed has taken its key along")

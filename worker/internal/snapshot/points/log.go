@@ -29,11 +29,11 @@ import (
 // place takes several times longer, so that is done only occasionally, for many changes at once.
 
 const (
-	logPrefix = "changes" // of all files of the log; a release before it had one called so
+	logPrefix = "changes" // of all files of the log
 	logState  = ".json"
 	logNew    = logPrefix + "-new" // until it is complete
 	logBlock  = 512 << 10          // is written at once
-	// changesFormat is encrypted if its base is, and compressed by S2 or zstd. Formats 1 and 2 are zstd alone.
+	// changesFormat is encrypted if its base is, and compressed by S2 or zstd.
 	changesFormat = 3
 )
 
@@ -79,7 +79,7 @@ func (k *kept) loadLog() {
 	for _, path := range k.orphansLocked() {
 		path, described := strings.CutSuffix(path, logState)
 		_, missing := os.Lstat(path + logState)
-		if !described && (missing == nil || !sealed) { // earlier releases wrote the description last
+		if !described && (missing == nil || describesLast(sealed)) {
 			continue
 		}
 		c, err := readChanges(path, sealed)
@@ -145,14 +145,17 @@ func (k *kept) orphansLocked() []string {
 // readChanges reads the description of changes. That of sealed ones must have its checksum.
 func readChanges(path string, sealed bool) (changes, error) {
 	b, err := readChecked(path + logState)
-	if err != nil && (sealed || !errors.Is(err, errUnchecked)) {
+	if !sealed {
+		err = allowUnchecked(err)
+	}
+	if err != nil {
 		return changes{}, err
 	}
 	var c changesState
 	if err := json.Unmarshal(b, &c); err != nil {
 		return changes{}, err
 	}
-	if c.Format < plainFormat || c.Format > changesFormat {
+	if c.Format < firstChangesFormat || c.Format > changesFormat {
 		return changes{}, errors.New("the format is not known")
 	}
 	if sealed && filepath.Base(path) != changesName(c.Time) { // its checksum fits wherever it is
@@ -255,7 +258,7 @@ func writeLog(f *atrest.File, in io.Reader) (size int64, err error) {
 func (c changes) signed(sum atrest.Sum) []byte {
 	text := fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %d %x",
 		identityOf(c.Point), c.Source, c.With, c.Order, c.Line, c.Branch.Unix(), c.Bytes, c.Base.UnixNano(), c.Size, sum)
-	if !c.Started.IsZero() { // an earlier release has signed without it
+	if c.signsStart() {
 		text = fmt.Appendf(text, " %d", c.Started.UnixNano())
 	}
 	return text

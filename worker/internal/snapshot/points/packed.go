@@ -178,11 +178,12 @@ func (h *history) addPacked(of repository.Snapshot, l label) error {
 	return nil
 }
 
-// packWhole packs one older point that is whole, such as the last of an epoch. It leaves alone those of releases without
-// repositories, which have no number. The caller holds history.writing.
+// packWhole packs one older point that is whole, such as the last of an epoch. The caller holds history.writing.
 func (h *history) packWhole(ctx context.Context, ring *atrest.Key) {
 	h.s.mu.Lock()
-	older := slices.DeleteFunc(slices.Clone(h.k.older), func(p workerapi.Point) bool { return p.Number == 0 || p.Damage != "" || h.pins[p.Dir] > 0 })
+	older := slices.DeleteFunc(slices.Clone(h.k.older), func(p workerapi.Point) bool {
+		return predatesRepositories(p) || p.Damage != "" || h.pins[p.Dir] > 0
+	})
 	h.s.mu.Unlock()
 	for _, p := range older {
 		if _, packed := packedIn(p.Dir); packed || h.whole[p.Dir] || ring.For(keyOf(p.Dir)) == nil {

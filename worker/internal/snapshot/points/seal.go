@@ -26,7 +26,6 @@ import (
 // the rest: the point's mirror.Inventory. Each point appends its changes to that, and replaces the head.
 
 const (
-	// sealFile lies beside the memory, where releases without seals ignore it.
 	sealFile   = memoryDir + "/seal"
 	sealFormat = 1
 	// An inventory is written anew when it has grown by its first size and by sealSlack bytes.
@@ -261,18 +260,14 @@ func CheckLayout(ctx context.Context, dir string, key *atrest.Key) error {
 	return Reported(check(ctx, dir, key, mirror.Tables))
 }
 
-func check(ctx context.Context, dir string, key *atrest.Key, how mirror.Reading) (err error) {
-	var s *seal
-	switch sealed := isSealed(dir); {
-	case sealed && key == nil:
-		return atrest.Damage{What: keyFile + " is missing"}
-	case sealed:
-		s, err = readSeal(dir, key)
-	case key == nil || how == mirror.Tables:
-		return nil
-	default:
-		s, err = sealAsFound(ctx, dir, key)
+func check(ctx context.Context, dir string, key *atrest.Key, how mirror.Reading) error {
+	if !isSealed(dir) {
+		return checkUnsealed(ctx, dir, key, how)
 	}
+	if key == nil {
+		return atrest.Damage{What: keyFile + " is missing"}
+	}
+	s, err := readSeal(dir, key)
 	if err != nil {
 		return err
 	}

@@ -41,8 +41,8 @@ func readState(dir string) (s state, err error) {
 	switch twin, failed := readChecked(filepath.Join(dir, stateTwin)); {
 	case err != nil && !errors.Is(failed, fs.ErrNotExist), failed == nil && describesNewer(twin, b):
 		b, err = twin, failed
-	case errors.Is(err, errUnchecked): // of an earlier release
-		err = nil
+	default:
+		err = allowUnchecked(err)
 	}
 	if err == nil {
 		err = json.Unmarshal(b, &s)

@@ -103,11 +103,11 @@ func unfinished(dir string) bool {
 }
 
 // spareSide reports whether a side without a description may be removed. The second copy always has the mark, and stays
-// if it is all that is left of a point. Earlier releases wrote no marks, seals or twins.
+// if it is all that is left of a point.
 func spareSide(dir, other string) bool {
 	_, err := readPoint(other)
 	if !hasFile(dir, sealFile) {
-		return unfinished(dir) || err == nil && !hasFile(other, stateTwin)
+		return unfinished(dir) || err == nil && predatesMarks(other)
 	}
 	return unfinished(dir) && (err == nil || !hasFile(filepath.Dir(dir), notesFile))
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -153,33 +152,13 @@ func (r *reading) rest(ctx context.Context, worked time.Duration) error {
 	return ctx.Err()
 }
 
-// errPlain says that a point is not encrypted, so that nothing tells whether it is intact.
-var errPlain = errors.New("it is not encrypted")
-
 // sealOf reads the seal of p in a directory from the disk. For a point that has none, it takes the files as they are.
 func (r *reading) sealOf(ctx context.Context, dir string, p workerapi.Point) (*seal, error) {
 	if p.Sealed {
 		uncache(filepath.Join(dir, sealFile))
 		return sealFor(dir, p, r.ring)
 	}
-	id := keyOf(dir)
-	switch {
-	case id == "":
-		return nil, errPlain
-	case r.ring.For(id) == nil:
-		return nil, errNoKey
-	}
-	var s *seal
-	var err error
-	if hasFile(dir, sealFile) { // a host without seals has passed it on, and a restore would check it
-		s, err = readSeal(dir, r.ring.For(id))
-	} else {
-		s, err = sealAsFound(ctx, dir, r.ring.For(id))
-	}
-	if err == nil {
-		s.identity = identityOf(p)
-	}
-	return s, err
+	return sealOfUnsealed(ctx, dir, p, r.ring)
 }
 
 // sealFor reads the seal of a directory that should have the sealed point p.
@@ -267,12 +246,10 @@ func (r *reading) whole(ctx context.Context, dir string, p workerapi.Point) erro
 func (r *reading) description(dir string, p workerapi.Point) error {
 	uncache(filepath.Join(dir, stateFile))
 	uncache(filepath.Join(dir, stateTwin))
-	first, unchecked := readChecked(filepath.Join(dir, stateFile))
-	second, err := readChecked(filepath.Join(dir, stateTwin))                 // what cannot be read differs
-	if errors.Is(unchecked, errUnchecked) && errors.Is(err, fs.ErrNotExist) { // an earlier release has stored it
-		second = first
-	}
-	if stored, err := readPoint(dir); err == nil && identityOf(stored) == identityOf(p) && bytes.Equal(first, second) {
+	first, _ := readChecked(filepath.Join(dir, stateFile))
+	second, _ := readChecked(filepath.Join(dir, stateTwin)) // what cannot be read differs
+	agree := bytes.Equal(first, second) || predatesTwins(dir)
+	if stored, err := readPoint(dir); err == nil && identityOf(stored) == identityOf(p) && agree {
 		return nil
 	}
 	r.repaired = append(r.repaired, filepath.Join(dir, stateFile)+" or its copy was missing or damaged")

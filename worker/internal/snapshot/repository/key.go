@@ -28,7 +28,7 @@ type key struct {
 func deriveKey(from *atrest.Key) (*key, error) {
 	if from == nil {
 		return nil, errs.New(errs.Refused, "it is encrypted, and no key came with the order").
-			WithNext("upgrade all coordinators; they have the key as long as they know the service")
+			WithNext("the coordinators have the key as long as they know the service; otherwise the recovery key opens it: see drover take-over --help")
 	}
 	both, err := hkdf.Key(sha256.New, from.Secret(), nil, "drover: repository 1", 64)
 	if err != nil {
