@@ -93,9 +93,6 @@ func exportSubPaths(c container.Container) ([]byte, error) {
 
 // importSubPaths writes the copies, and makes them the sources of their mounts in cfg.
 func importSubPaths(c container.Container, cfg container.Config, exported []byte) error {
-	if exported == nil { // the source runs an earlier release
-		return nil
-	}
 	var all []container.HostFile
 	err := json.Unmarshal(exported, &all)
 	for _, s := range subPathsOf(c, cfg) {

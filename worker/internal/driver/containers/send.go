@@ -27,7 +27,7 @@ func (source) Send(ctx context.Context, h *resources.Host, r records.Record, sta
 // sendImages sends the container's image and those that it carries for its project, unless the target has them.
 func sendImages(ctx context.Context, r records.Record, conn io.ReadWriter) (sent bool, err error) {
 	m, answers := managerOf(r.Spec), newAnswers(conn)
-	if sent, err = sendImage(ctx, m.Images, r.Place.Container.Image, conn, answers); err != nil || !answers.knowsProjects || m.Projects == nil {
+	if sent, err = sendImage(ctx, m.Images, r.Place.Container.Image, conn, answers); err != nil || m.Projects == nil {
 		return sent, err
 	}
 	rest, err := m.Projects.Rest(ctx, r.Place.Container.ID)
@@ -75,9 +75,6 @@ func sendRecords(ctx context.Context, h *resources.Host, r records.Record, conn 
 	if err = json.NewEncoder(conn).Encode(exported); err == nil {
 		_, err = answers.next()
 	}
-	if !answers.knowsProjects {
-		exported.Rest = nil
-	}
 	if projects := managerOf(r.Spec).Projects; err == nil && projects != nil {
 		err = projects.HandOver(ctx, *r.Place.Container, exported.Rest)
 	}
@@ -89,7 +86,7 @@ type containerAnswer struct {
 	Lacks bool   `json:"lacks,omitempty"` // the target lacks the image
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
-	// KnowsProjects says that the target takes a container.ProjectRest, and further images, each after its id.
+	// KnowsProjects is always set. Without it, a source of protocol.Previous leaves the rest of a compose project behind.
 	KnowsProjects bool `json:"knows_projects,omitempty"`
 }
 
@@ -102,10 +99,7 @@ func answerSource(conn io.Writer, lacks bool, err error) error {
 	return errors.Join(err, json.NewEncoder(conn).Encode(a))
 }
 
-type answers struct {
-	in            *json.Decoder
-	knowsProjects bool
-}
+type answers struct{ in *json.Decoder }
 
 func newAnswers(conn io.Reader) *answers {
 	return &answers{in: json.NewDecoder(io.LimitReader(conn, 64<<10))}
@@ -119,6 +113,5 @@ func (all *answers) next() (lacks bool, err error) {
 	if a.Error != "" {
 		return false, errs.New(errs.Failed, "%s", a.Error).WithNext("%s", a.Next)
 	}
-	all.knowsProjects = a.KnowsProjects
 	return a.Lacks, nil
 }
