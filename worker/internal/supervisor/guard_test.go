@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -10,13 +11,12 @@ import (
 	"time"
 )
 
-func TestTheDropInsOfEarlierReleasesGetConditionsAndKeepTheirTimes(t *testing.T) {
+func TestOnlyDroversDropInsAreRewrittenAndKeepTheirTimes(t *testing.T) {
 	dir, since := t.TempDir(), time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	const ours, theirs = "# drover has adopted this service\n[Unit]\n", "# local\n[Unit]\nAssertPathExists=/srv\n"
 	files := map[string][2]string{
 		"db@a.service.d/zz-drover.conf":         {ours + "AssertPathExists=!/x\n# watchdog: 7\n", ours + "ConditionPathExists=!/x\n# watchdog: 7\n"},
 		"db.service.d/zz-drover-protected.conf": {ours + "AssertPathExists=/run/%n\n", ours + "ConditionPathExists=/run/%n\n"},
-		"web.service.d/zz-drover.conf":          {ours + "AssertPathExists=\nAssertPathExists=/p\n", ours + "AssertPathExists=\nConditionPathExists=/p\n"},
 		"web.service.d/local.conf":              {theirs, theirs},
 		"web.service.d/zz-drover-mine.conf":     {theirs, theirs},
 	}
@@ -26,8 +26,9 @@ func TestTheDropInsOfEarlierReleasesGetConditionsAndKeepTheirTimes(t *testing.T)
 			t.Fatal(err)
 		}
 	}
+	change := func(text []byte) []byte { return bytes.ReplaceAll(text, []byte("Assert"), []byte("Condition")) }
 	for _, want := range []bool{true, false} {
-		if changed, err := updateDropIns(dir); changed != want || err != nil {
+		if changed, err := rewriteDropIns(dir, change); changed != want || err != nil {
 			t.Fatalf("changed: %v, %v; want %v", changed, err, want)
 		}
 	}

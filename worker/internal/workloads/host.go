@@ -103,6 +103,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.parent == nil {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "migrate", h.reconciler.MigrateRunning) })
 		h.here.Go(h.services.Guard)
 		h.here.Go(h.services.GuardData)
 		h.here.Go(h.here.Asides.Measure)
@@ -199,7 +200,7 @@ func (h *Host) OldData() (all []workerapi.OldData) {
 		if r.State != records.Gone {
 			continue
 		}
-		for _, path := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.OldData, r.Service.Data)))) { // 0.4.0 has only the latter
+		for _, path := range slices.Compact(slices.Sorted(slices.Values(r.OldData))) {
 			inUse := slices.ContainsFunc(here, func(other records.Record) bool { return slices.Contains(other.Spec.Carried(), path) })
 			if !inUse && !strings.HasPrefix(path, "/run/") && files.Exists(path) {
 				all = append(all, workerapi.OldData{Path: path, Workload: r.Spec.Name})

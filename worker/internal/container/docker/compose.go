@@ -24,8 +24,8 @@ import (
 )
 
 // compose keeps a project in the labels of its containers, and in files of the host. Those are its start files, which
-// replace a target's (package attached). The small ones are in a container's records too, for drills, for hosts of earlier
-// releases and for places such as /tmp: there a target gets only those that it lacks. They leave with the project.
+// replace a target's (package attached). The small ones are in a container's records too, for drills and for places such
+// as /tmp: there a target gets only those that it lacks. They leave with the project.
 
 const (
 	projectLabel = "com.docker.compose.project"

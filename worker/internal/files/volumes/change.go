@@ -47,8 +47,8 @@ func in(op, path string, f func(dir int, name string) error) error {
 	return nil
 }
 
-// rename renames from to to, which must not exist.
-func rename(from, to string) error {
+// Rename renames from to to, which must not exist.
+func Rename(from, to string) error {
 	changing()
 	target, err := spotOf(to)
 	if err != nil {
@@ -60,7 +60,7 @@ func rename(from, to string) error {
 		if !errors.Is(err, unix.EINVAL) { // EINVAL: the file system lacks RENAME_NOREPLACE
 			return err
 		}
-		if there(to) {
+		if There(to) {
 			return unix.EEXIST
 		}
 		return unix.Renameat(dir, name, target.fd(), target.name)
@@ -76,7 +76,7 @@ func mkdir(path string) error {
 // MakeAll creates a directory and its missing parents, and calls note for each one created.
 func MakeAll(path string, mode uint32, note func(path string)) error {
 	var missing []string
-	for d := path; !there(d); d = filepath.Dir(d) {
+	for d := path; !There(d); d = filepath.Dir(d) {
 		if err := owned.Reachable(filepath.Dir(d)); err != nil {
 			return err
 		}
@@ -131,8 +131,8 @@ func Remove(path string) error {
 	return in("rmdir", path, func(dir int, name string) error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) })
 }
 
-// there reports whether path exists.
-func there(path string) bool {
+// There reports whether path exists.
+func There(path string) bool {
 	var st unix.Stat_t
 	return in("lstat", path, func(dir int, name string) error { return unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) }) == nil
 }

@@ -113,7 +113,7 @@ func (v *Volume) receiveFile() (err error) {
 	} else if len(had) > 0 {
 		return errs.New(errs.Conflict, "make volume %s: somebody has just made %s", v.Host, had[0]).WithNext("try again")
 	}
-	v.Dir, err = identify(v.directory())
+	v.Dir, err = Identify(v.directory())
 	return err
 }
 
@@ -154,7 +154,7 @@ func (v *Volume) MakeFile() error {
 // IsMounted checks that an open file is the volume's single file, and not what a link in its place leads to.
 func (v *Volume) IsMounted(file int) error {
 	found, err1 := identityOf(file, "")
-	own, err2 := identify(v.Host)
+	own, err2 := Identify(v.Host)
 	if err := errors.Join(err1, err2); err != nil || found == own {
 		return err
 	}

@@ -22,8 +22,8 @@ func (i Identity) same(j Identity) bool {
 	return i.Inode == j.Inode && i.Born == j.Born && (i.Born != 0 || i.Device == j.Device)
 }
 
-// identify returns the identity of what stands at path.
-func identify(path string) (Identity, error) {
+// Identify returns the identity of what stands at path.
+func Identify(path string) (Identity, error) {
 	var id Identity
 	err := in("statx", path, func(dir int, name string) (err error) {
 		id, err = identityOf(dir, name)

@@ -34,7 +34,7 @@ func PlanLink(path, content, volume string) Link {
 // Make sets the host's own file aside, and makes the link durably.
 func (l *Link) Make() (err error) {
 	if l.SetAside != "" {
-		if err := rename(l.Path, l.SetAside); err != nil {
+		if err := Rename(l.Path, l.SetAside); err != nil {
 			return errs.New(errs.Failed, "set %s aside for a link to volume %s: %w", l.Path, l.Volume, err).WithNext("move it away")
 		}
 	}
@@ -42,7 +42,7 @@ func (l *Link) Make() (err error) {
 	if err := in("symlink", l.Path, func(dir int, name string) error { return unix.Symlinkat(l.Content, dir, name) }); err != nil {
 		return errs.Wrap(err, "make a link to volume %s", l.Volume)
 	}
-	if l.Made, err = identify(l.Path); err != nil {
+	if l.Made, err = Identify(l.Path); err != nil {
 		return err
 	}
 	return syncDir(filepath.Dir(l.Path))
@@ -51,16 +51,16 @@ func (l *Link) Make() (err error) {
 // PutBack removes the link and restores what was set aside. If somebody has put another file there, both stay. Idempotent.
 func (l *Link) PutBack() error {
 	content, _ := os.Readlink(l.Path) // it may be none
-	if now, err := identify(l.Path); err == nil && content == l.Content && (l.Made.IsZero() || now.same(l.Made)) {
+	if now, err := Identify(l.Path); err == nil && content == l.Content && (l.Made.IsZero() || now.same(l.Made)) {
 		changing()
 		if err := in("remove", l.Path, func(dir int, name string) error { return unix.Unlinkat(dir, name, 0) }); err != nil {
 			return err
 		}
 	}
-	if l.SetAside == "" || !there(l.SetAside) || there(l.Path) {
+	if l.SetAside == "" || !There(l.SetAside) || There(l.Path) {
 		return nil
 	}
-	if err := rename(l.SetAside, l.Path); err != nil {
+	if err := Rename(l.SetAside, l.Path); err != nil {
 		return errs.New(errs.Failed, "put back what was at %s: %w", l.Path, err).WithNext("it is in %s", l.SetAside)
 	}
 	return syncDir(filepath.Dir(l.Path))

@@ -43,8 +43,15 @@ type Volume struct {
 	Data Identity `json:"data,omitzero"`
 	// On is the mount point of the file system that had the directory when the tree came, "" for one in memory.
 	On string `json:"on,omitempty"`
-	Earlier
+
+	// Staged and Aside are from the first release; see workloads/startup/migrate.go. Staged stays set if that could not
+	// move the files to Host, and is then where they are.
+	Staged string `json:"staged,omitempty"`
+	Aside  string `json:"aside,omitempty"`
 }
+
+// At returns the directory in which the volume's files are now.
+func (v *Volume) At() string { return cmp.Or(v.Staged, v.Host) }
 
 // asideName is the suffix of a directory that holds content which was set aside.
 const asideName = ".drover-set-aside"
@@ -55,7 +62,7 @@ func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	if err := cmp.Or(MayReplace(v.Host), fstab.Check(v.Host), owned.Reachable(filepath.Dir(v.Host))); err != nil {
 		return out, errs.Wrap(err, "volume %s", v.Host)
 	}
-	if !there(v.Host) {
+	if !There(v.Host) {
 		return out, nil
 	}
 	if err := nothingBelow(v.Host); err != nil || out.Inner {
@@ -122,7 +129,7 @@ func OuterFirst(all []Volume) []*Volume {
 // free returns path, or the first of path.2, path.3 … that is not there.
 func free(path string) string {
 	for name, n := path, 2; ; n++ {
-		if !there(name) {
+		if !There(name) {
 			return name
 		}
 		name = path + "." + strconv.Itoa(n)
@@ -140,7 +147,7 @@ func (v *Volume) Receive() error {
 		return v.clear()
 	}
 	if v.SetAside != "" {
-		if err := rename(v.Host, v.SetAside); err != nil {
+		if err := Rename(v.Host, v.SetAside); err != nil {
 			return errs.New(errs.Failed, "set aside what is in volume %s: %w", v.Host, err)
 		}
 	}
@@ -186,7 +193,7 @@ func (v *Volume) OpenDir() (*os.File, error) {
 
 // OpenAside opens what was set aside for the volume; nil if nothing was.
 func (v *Volume) OpenAside() (*os.File, error) {
-	if v.SetAside == "" || v.Inner || v.File || !there(v.SetAside) {
+	if v.SetAside == "" || v.Inner || v.File || !There(v.SetAside) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	return openDir(v.SetAside)
@@ -217,7 +224,7 @@ func (v *Volume) Is(dir int) error {
 
 // Replaced reports whether the directory that was created for the workload is known to be gone.
 func (v *Volume) Replaced() bool {
-	now, err := identify(v.directory())
+	now, err := Identify(v.directory())
 	return v.Staged == "" && (errors.Is(err, fs.ErrNotExist) || err == nil && !now.same(v.Dir))
 }
 
@@ -237,10 +244,10 @@ func (v *Volume) PutBack() error {
 	if v.SetAside == "" {
 		return nil
 	}
-	if !there(v.SetAside) {
+	if !There(v.SetAside) {
 		return nil // it was never set aside, or is back
 	}
-	if err := rename(v.SetAside, v.Host); err != nil {
+	if err := Rename(v.SetAside, v.Host); err != nil {
 		return errs.New(errs.Failed, "put back what was in volume %s: %w", v.Host, err).WithNext("it is in %s", v.SetAside)
 	}
 	return syncDir(filepath.Dir(v.Host))
@@ -248,14 +255,14 @@ func (v *Volume) PutBack() error {
 
 // removeBrought removes the volume's directory if it is the one that was made for the workload.
 func (v *Volume) removeBrought() error {
-	now, err := identify(v.Host)
+	now, err := Identify(v.Host)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
 	case v.Dir.IsZero(): // a crash interrupted Receive: the directory is either empty or the host's own
-		if v.SetAside == "" || there(v.SetAside) {
+		if v.SetAside == "" || There(v.SetAside) {
 			_ = Remove(v.Host)
 		}
 		return nil

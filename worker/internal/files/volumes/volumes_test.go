@@ -219,54 +219,6 @@ func TestAMountPointIsClearedWithinAndKeepsItsLostAndFound(t *testing.T) {
 	}
 }
 
-// TestWhatTheFirstReleaseLeftIsTakenOver: its worker was replaced while a volume came, or after it had come.
-func TestWhatTheFirstReleaseLeftIsTakenOver(t *testing.T) {
-	for name, c := range map[string]struct {
-		make func(g ground) Volume
-		came bool
-	}{
-		"staged beside files": {func(g ground) Volume {
-			g.write("mine", "../db.drover-incoming/new")
-			return Volume{Earlier: Earlier{Staged: g.host + ".drover-incoming"}}
-		}, true},
-		"staged": {func(g ground) Volume {
-			g.write("../db.drover-incoming/new")
-			return Volume{Brought: true, Earlier: Earlier{Staged: g.host + ".drover-incoming"}}
-		}, true},
-		"in its place, files aside": {func(g ground) Volume {
-			g.write("../db.drover-aside/mine", "new")
-			return Volume{Brought: true, Earlier: Earlier{Aside: g.host + ".drover-aside"}}
-		}, true},
-		"nothing set aside yet": {func(g ground) Volume {
-			g.write("mine")
-			return Volume{Brought: true, Earlier: Earlier{Aside: g.host + ".drover-aside"}}
-		}, false},
-		"accepted": {func(g ground) Volume { g.write("new"); return Volume{Brought: true} }, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			g := newGround(t)
-			v := c.make(g)
-			v.Host = g.host
-			hadFiles := strings.Contains(g.tree(), "mine")
-			if err := v.Adopt(); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := os.Stat(filepath.Join(g.host, "new")); (err == nil) != c.came {
-				t.Errorf("the volume is not in its place:\n%s", g.tree())
-			}
-			if err := v.PutBack(); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := os.Stat(filepath.Join(g.host, "mine")); (err == nil) != hadFiles {
-				t.Errorf("after it has left:\n%s", g.tree())
-			}
-			if strings.Contains(g.tree(), "new") {
-				t.Errorf("files stay:\n%s", g.tree())
-			}
-		})
-	}
-}
-
 func TestAVolumeInAnotherOneComesAndLeavesWithThat(t *testing.T) {
 	g := newGround(t)
 	g.write("mine", "wal/mine")
@@ -326,7 +278,7 @@ func TestNothingOfAnotherFileSystemIsRemoved(t *testing.T) {
 		t.Errorf("their file holds %q, and left are %v", b, left)
 	}
 	for _, gone := range []string{"brought", "deep/brought"} {
-		if there(filepath.Join(g.host, gone)) {
+		if There(filepath.Join(g.host, gone)) {
 			t.Errorf("%s is left", gone)
 		}
 	}

@@ -32,7 +32,7 @@ func (v *Volume) underWay() string {
 // clear moves what the directory holds into SetAside. What was set aside there earlier stays where it is.
 func (v *Volume) clear() error {
 	moving := v.underWay()
-	if there(moving) { // left by a worker whose record was lost
+	if There(moving) { // left by a worker whose record was lost
 		if err := v.restore(); err != nil {
 			return err
 		}
@@ -48,21 +48,21 @@ func (v *Volume) clear() error {
 	if err := moveEntries(v.directory(), moving, v.Has); err != nil {
 		return err
 	}
-	err := rename(moving, v.SetAside)
+	err := Rename(moving, v.SetAside)
 	return errs.WrapAs(errs.Failed, err, "set aside what is in volume %s", v.Host)
 }
 
 // restore removes what was brought and moves what is in SetAside back.
 func (v *Volume) restore() error {
 	moving := v.underWay()
-	if !there(moving) {
-		if !there(v.SetAside) {
+	if !There(moving) {
+		if !There(v.SetAside) {
 			return nil
 		}
 		if err := v.removeEntries(); err != nil {
 			return err
 		}
-		if err := rename(v.SetAside, moving); err != nil {
+		if err := Rename(v.SetAside, moving); err != nil {
 			return errs.New(errs.Failed, "put back what was in volume %s: %w", v.Host, err)
 		}
 	}
@@ -106,10 +106,10 @@ func moveEntries(from, to string, which func(name string) bool) error {
 			continue
 		}
 		old, fresh := filepath.Join(from, name), filepath.Join(to, name)
-		if there(fresh) {
+		if There(fresh) {
 			return errs.New(errs.Conflict, "move %s: %s is there already", old, fresh).WithNext("move one of the two away")
 		}
-		if err := rename(old, fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := Rename(old, fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/state/records"
 )
 
 // Asides is the stored list of directories that drover has set aside: it has renamed them, because the volume of an
@@ -111,22 +110,4 @@ func (l *Asides) change(f func([]workerapi.SetAside) []workerapi.SetAside) error
 		return err
 	}
 	return durable.Replace(l.file, b)
-}
-
-// earlierAside is the suffix that the first release gave to directories it set aside.
-const earlierAside = ".drover-replaced"
-
-// AdoptEarlier converts the volumes in a record of the first release to the current format.
-func (l *Asides) AdoptEarlier(r *records.Record) (all error) {
-	for i := range r.Place.Volumes {
-		v := &r.Place.Volumes[i]
-		all = errors.Join(all, v.Adopt())
-		if v.SetAside != "" {
-			all = errors.Join(all, l.note(r.Spec.Name, *v))
-		}
-		if old := v.Host + earlierAside; files.Exists(old) {
-			all = errors.Join(all, l.note(r.Spec.Name, volumes.Volume{Volume: v.Volume, SetAside: old}))
-		}
-	}
-	return all
 }

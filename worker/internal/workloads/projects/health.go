@@ -96,7 +96,6 @@ func (c *Controller) Check(ctx context.Context) []reason.Reason {
 	}
 	projects := map[string][]records.Record{}
 	for _, r := range c.Here.Store.Others("") {
-		c.completeOlder(ctx, r)
 		if name := r.ProjectName(); name != "" && r.Stopping != records.Relinquished && r.State != workload.Fenced {
 			projects[name], now.done[r.Spec.Name] = append(projects[name], r), c.last.done[r.Spec.Name] // until docker is asked again
 		}

@@ -11,7 +11,6 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/container/project"
-	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
@@ -31,8 +30,6 @@ type Controller struct {
 	all      project.Containers
 	listedAt time.Time
 	last     report
-
-	completed sync.Map // the names of the workloads for which completeOlder has asked docker
 
 	starting sync.Mutex           // guards the next two
 	due      map[string]*dueStart // by workload
@@ -107,21 +104,4 @@ func (c *Controller) Lacks(ctx context.Context, r records.Record) string {
 		return "it has not passed its health check"
 	}
 	return ""
-}
-
-// completeOlder adds the project to the record of a container that a release before 0.4.0 has adopted.
-func (c *Controller) completeOlder(ctx context.Context, r records.Record) {
-	if _, done := c.completed.Load(r.Spec.Name); done || r.ProjectName() != "" || len(r.Place.AwayNotes()) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
-	defer cancel()
-	e := c.Registry.Entry(r.Spec.Name)
-	_ = e.WithLock(ctx, func() error { // the next check tries again
-		if r = e.Record(); r.State == workload.Running && drivers.For(r.Spec).Source.Refresh(ctx, &r) == nil {
-			e.KeepLocked(r)
-			c.completed.Store(e.Name, true)
-		}
-		return nil
-	})
 }

@@ -83,9 +83,6 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 				problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", err))
 			}
 		}
-		if err := g.claim(ctx, r); err != nil {
-			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting twice", err))
-		}
 		if err := g.disarmFenced(ctx, r); err != nil {
 			problems = append(problems, drift.Unrepaired("what keeps the fenced copy of service "+r.Spec.Name+" from restarting", err))
 		}
@@ -108,17 +105,6 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		}
 	}
 	return problems
-}
-
-// claim calls ClaimUnitLocked for a tree whose move to this host has ended after an upgrade.
-func (g *guard) claim(ctx context.Context, r records.Record) (err error) {
-	if !g.services.runsOutsideUnit(r) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
-	defer cancel()
-	g.tryLocking(ctx, r.Spec.Name, func(e *registry.Entry, _ records.Record) { err = g.services.ClaimUnitLocked(ctx, e) })
-	return err
 }
 
 // awayNotes returns, for a workload that has no tree here, the marker files that say which of its unit or compose files
@@ -205,7 +191,7 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 	if r.HasEnded() {
 		g.services.KeepDown(ctx, r)
 	}
-	return startedMeanwhile(r)
+	return StartedMeanwhile(r)
 }
 
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
@@ -226,9 +212,9 @@ func repairContainer(ctx context.Context, c container.Container, want restraint)
 	return changed, runs, err
 }
 
-// startedMeanwhile returns the problem that r's service runs. One whose workload has left is not stopped: somebody may
+// StartedMeanwhile returns the problem that r's service runs. One whose workload has left is not stopped: somebody may
 // have put it back into use on purpose.
-func startedMeanwhile(r records.Record) error {
+func StartedMeanwhile(r records.Record) error {
 	unit := r.Service.UnitName()
 	stop := "systemctl stop " + workload.ShellWord(unit)
 	if unit == "" {

@@ -8,12 +8,10 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/worker/internal/files"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
-	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -31,9 +29,7 @@ func (rc *Reconciler) reconcileStarting(ctx context.Context, e *registry.Entry, 
 	if !r.Spec.Traits().Sandboxed {
 		return rc.forgetAdopted(ctx, e, r)
 	}
-	if r.Place.Cgroup == "" && files.Exists(string(rc.Here.KeeperDir(e.Name))) { // the first release recorded its place later
-		r.Place.Cgroup = string(cgroup.For(rc.Here.Mount, r.Spec.Name))
-	}
+	rc.addCgroup(&r)
 	return rc.Follower.Forget(ctx, e, r, resources.DropOutput)
 }
 

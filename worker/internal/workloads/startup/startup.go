@@ -1,6 +1,6 @@
 // Package startup brings the records of a host's workloads up to date when a worker starts. While no worker ran, trees
 // may have ended, the host may have booted and drover may have been upgraded; and the last worker may have died in the
-// middle of a change. Start with Reconciler.Run.
+// middle of a change. Start with Reconciler.Run; migrate.go converts what earlier releases have stored.
 package startup
 
 import (
@@ -33,18 +33,15 @@ type Reconciler struct {
 
 	// MayHaveRun lists the moves whose tree may have run here, even if its record is still that of a reservation.
 	MayHaveRun []migration.ID
+
+	projectAsked map[string]bool // the workloads for which addProject has had an answer
 }
 
-// Run upgrades and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot
+// Run converts and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot
 // be determined is only logged, so that it does not keep the worker from serving the others.
 func (rc *Reconciler) Run(ctx context.Context) error {
-	if !rc.Here.Drill {
-		rc.updateDropIns(ctx)
-	}
-	for _, r := range rc.Here.Store.All() {
-		if err := rc.upgrade(ctx, r); err != nil {
-			return err
-		}
+	if err := rc.migrate(ctx); err != nil {
+		return err
 	}
 	for _, r := range rc.Here.Store.All() {
 		e := rc.Registry.Entry(r.Spec.Name)
@@ -92,7 +89,7 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 		return err
 	}
 	rc.Follower.Follow(e)
-	return rc.Services.ClaimUnitLocked(ctx, e)
+	return rc.claimUnitLocked(ctx, e)
 }
 
 // mayHaveWritten reports whether the files of a reservation may be newer than the source's. Only a verdict removes them then.
