@@ -64,7 +64,7 @@ func (k *keeper) extras(ctx context.Context) error {
 	}
 	err = k.sh(ctx, `
 		drover run holder --host alpha --volume /srv/holder:/data`+small+` -- ties queue letters ipc k terminal /dev/ptmx database /data/db
-		drover adopt tended --unit tended --host alpha --volume /var/lib/tended
+		drover adopt tended --unit tended --host alpha --volume /var/lib/tended --job '/etc/cron.d/tended#tar'
 		drover adopt blog --container docker:blog-web-1 --host alpha
 		for name in holder tended blog; do drover checkpoint $name --dir `+checkpointDir+`/$name; done
 		drover run leased --host alpha --address 10.77.0.52/24`+small+` -- still
