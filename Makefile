@@ -6,10 +6,10 @@ TESTBED := $(or $(DROVER_TESTBED),$(CURDIR)/.testbed)
 VERSION := $(shell packaging/version)
 STATIC  := CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X main.release=$(VERSION)'
 LINT    := v2.16.0
-MINUTES ?= 60
 # With go run, the tests would outlive a make that gets SIGTERM.
 SUITE_RUN = $(GO) build -buildvcs=false -o $(BIN)/suite ./testenv/suite && exec $(BIN)/suite $(if $(PARALLEL),-parallel $(PARALLEL)) \
-	$(if $(RECORD),-record) $(if $(SEED),-seed $(SEED)) $(if $(SINCE),-since '$(SINCE)') $(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
+	$(if $(SHARD),-shard '$(SHARD)') $(if $(QUICK),-quick) $(if $(LIST),-list) $(if $(HOURS),-hours '$(HOURS)') $(if $(JOB),-job '$(JOB)') \
+	$(if $(SEED),-seed '$(SEED)') $(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
 ARCH     = $(shell $(GO) env GOARCH)
 
 # With one set of flags each package is compiled once for programs, tests and linter, and for all clones.
@@ -19,12 +19,12 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/
 # KERNEL=6.1 links the tests on hosts, and their programs, for the code paths of that version of Linux.
 export DROVER_KERNEL ?= $(KERNEL)
 
-.PHONY: help build install deb tarball criu-deb packages testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
-	test-kernels test-vm layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
+.PHONY: help build install deb tarball criu-deb packages testbed test test-unit test-core test-race e2e soak \
+	test-kernels test-packages test-pods layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
 	demo demo-kube lab check-modules lint clean
 
 help: ## list the targets
-	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
+	@sed -n 's/^\([a-z0-9 -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
 
 build: ## bin/drover and bin/drover-kube, static
 	$(STATIC) -o $(BIN)/ ./cmd/drover ./cmd/drover-kube
@@ -64,34 +64,27 @@ test-unit: ## tests that need no test hosts; a short simulation is among them
 test-core: layers-core ## the tests on hosts that make test has (needs root); PARALLEL=1 runs them in turn, KERNEL=6.1 as on that kernel
 	$(SUITE_RUN) core
 
-test-race: ## with the race detector: the unit tests of what has changed, and the next quarter of all; make races runs all
-	$(SUITE_RUN) race
-
-test-fixed: testbed ## the other tests on hosts that each run of CI has, some with the race detector (needs root)
-	$(SUITE_RUN) fixed
-
-test-rotating: testbed ## the tests on hosts that CI adds for this commit: its topics, and the next twelfth of all (needs root)
-	$(SUITE_RUN) rotating
-
 # A test would build a missing layer itself, but others would wait for it.
 layers-core:
 	for with in podman docker; do $(GO) run ./testenv/testbed build $$with || exit; done
 
-test-long: testbed ## the slices of the long tier that have not passed on this commit, or SINCE=COMMIT; SLICE=zoo or SLICE=zoo/3 chooses, and so does make zoo
-	$(SUITE_RUN) long $(SLICE)
+test-race: ## the unit tests with the race detector; SHARD=i/n runs a part
+	$(SUITE_RUN) race
 
-test-kernels test-vm: testbed ## the slices that boot the kernels of Debian 12 and 13 for x86-64, and of Debian 13 for arm64
-	$(SUITE_RUN) long test-kernels
+e2e: $(if $(LIST),,layers-core) ## before a merge: the tests on hosts, in about 100 minutes (needs root); SHARD=i/n runs a part, LIST=1 lists them
+	$(SUITE_RUN) e2e
 
-test-due: testbed ## the most overdue slices, for MINUTES=60
-	$(SUITE_RUN) due $(MINUTES)
+soak: $(if $(LIST),,testbed) ## long tests with drawn seeds, for HOURS=1 (needs root); JOB=year SEED=7 runs one job, LIST=1 lists them
+	$(SUITE_RUN) soak
 
-test-list: ## the slices with their last passes and their failures, and the tests that CI adds for this commit
-	@$(SUITE_RUN) list
-
-# Any other name is taken for that of a slice.
-.DEFAULT:
-	@$(MAKE) --no-print-directory test-long SLICE=$@
+test-kernels: JOB = kernels,trackers,old-kernel
+test-packages: JOB = installs
+test-pods: JOB = chaos-kube,pod-limits
+test-kernels: ## all parts of the tests on the kernels of Debian 12 and 13, in virtual machines (needs root)
+test-packages: ## build the packages for Debian 12 and 13, and use them on minimal installations (needs root)
+test-pods: ## all kill points, drains and limits of pods (needs root and micromamba)
+test-kernels test-packages test-pods: $(if $(LIST),,testbed)
+	$(SUITE_RUN) soak
 
 failover-times: testbed ## from a host's death to the first answer elsewhere, with leases of 15 s and 2 s
 	$(GO) test -run '^$$' -bench 'Failover$$' -benchtime 1x -v ./testenv/e2e/recovery
@@ -135,11 +128,12 @@ lab: ## three hosts and a web shop to try things on, until ctrl-C (needs root an
 	$(GO) build -o bin/testbed ./testenv/testbed
 	bin/testbed cluster lab $(or $(LAB),--site --coordinators 1)
 
-lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64 too
+lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64, and the client for macOS and Windows
 	GOGC=400 $< run ./...
 	GOARCH=arm64 GOGC=400 $(GO) vet ./...
 	$< run --build-tags halts ./worker/internal/session
 	GOARCH=riscv64 $(GO) vet ./worker/internal/keeper/pid1
+	for os in darwin windows; do GOOS=$$os $(GO) build ./client ./coordinator/api ./worker/api ./configs || exit; done
 
 LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT)
 

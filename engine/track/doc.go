@@ -77,6 +77,7 @@
 // # Tests
 //
 // `go test ./testenv/engine -run 'TestWhatTrackers|TestTrackersUnderDrawn'` compares the tracked memory byte for byte
-// with the frozen tree, under mmap, munmap, mremap, madvise, fork, brk and mprotect. `make repeats` has a long run.
-// `make trackers` draws programs that also discard, swap and use huge pages, for each of Debian's kernels.
+// with the frozen tree, under mmap, munmap, mremap, madvise, fork, brk and mprotect. `make soak JOB=repeats` has a long
+// run. `make soak JOB=trackers` draws programs that also discard, swap and use huge pages, for each of Debian's
+// kernels.
 package track

@@ -19,7 +19,7 @@ import (
 	"testing"
 )
 
-// A breakage is built only in the long tier. This test finds one that a renaming has outdated much sooner.
+// A breakage is built only in a soak. This test finds one that a renaming has outdated much sooner.
 func TestEveryBreakageCompiles(t *testing.T) {
 	every := slices.Concat(breakages, oldFaults)
 	for _, f := range switchedFaults {

@@ -2,13 +2,13 @@
 // A breakage is a text edit of a production file, applied with the go command's -overlay, so no file is copied or
 // changed.
 //
-// `make mutations` prints what caught each breakage and after how many schedules. The ordinary test run only checks
-// that the edits still match the source.
+// `make soak JOB=mutations` prints what caught each breakage and after how many schedules. The ordinary test run only
+// checks that the edits still match the source.
 //
 // # Faults for the year to find
 //
-// `make year-faults` puts old faults back, one at a time, and fails if the year does not find one. To take about a
-// minute each, it draws only from the steps that matter to the fault. There are two lists:
+// `make soak JOB=year-faults` puts old faults back, one at a time, and fails if the year does not find one. To take
+// about a minute each, it draws only from the steps that matter to the fault. There are two lists:
 //
 //   - One build has all switchedFaults, each behind a switch that only its overlay adds. Such a fault is found if the
 //     rule that it names breaks, and the same drawing passes with the switch off.

@@ -39,7 +39,7 @@ func TestTheBreakagesAreOfFilesAsTheyAre(t *testing.T) {
 // TestEveryBreakageIsCaught tries them all.
 func TestEveryBreakageIsCaught(t *testing.T) {
 	if !*all {
-		t.Log("the breakages themselves are tried by `make mutations`")
+		t.Log("the breakages themselves are tried by `make soak JOB=mutations`")
 		return
 	}
 	tryAll(t, breakages)

@@ -70,7 +70,7 @@ func TestTheSwitchedFaultsAreOfFilesAsTheyAreAndCanBeDrawn(t *testing.T) {
 // TestTheYearFindsOldFaultsAndPassesWithoutThem plays each drawing twice, with the same program but for the switch.
 func TestTheYearFindsOldFaultsAndPassesWithoutThem(t *testing.T) {
 	if !*year {
-		t.Log("the old faults themselves are tried by `make year-faults`")
+		t.Log("the old faults themselves are tried by `make soak JOB=year-faults`")
 		return
 	}
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ var year = flag.Bool("year", false, "put old faults back, and let the year of op
 // TestTheYearFindsOldFaults fails for a fault that breaks none of the year's rules.
 func TestTheYearFindsOldFaults(t *testing.T) {
 	if !*year {
-		t.Log("the old faults themselves are tried by `make year-faults`")
+		t.Log("the old faults themselves are tried by `make soak JOB=year-faults`")
 		return
 	}
 	tryAll(t, oldFaults)

@@ -28,7 +28,7 @@
 //   - bird: BIRD 2.
 //   - ufw, firewalld: that firewall with Debian's defaults, in place of nftables.service; starts only under --systemd,
 //     and you have to open it (docs/network.md).
-//   - stress-ng, python-tests, postgresql-tests: the programs of `make suites` ([drover/testenv/e2e/suites]).
+//   - stress-ng, python-tests, postgresql-tests: the programs of `make soak JOB=suites` ([drover/testenv/e2e/suites]).
 //   - systemd-252: Debian 12's systemd in place of the root file system's.
 //   - patches: forky's packages of libc and three other libraries, and updates of nginx, redis and PostgreSQL with
 //     Debian's scripts, not installed; OfferPatches gives them to a host's apt.

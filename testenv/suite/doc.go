@@ -1,22 +1,17 @@
-// Command suite runs drover's tests in stages; the Makefile and .ci/run put the stages together.
+// Command suite runs drover's tests in stages. The Makefile has their targets, and docs/testing.md their flags.
 //
-//	suite unit         the packages that need no test hosts
-//	suite race         this commit's share of those that start goroutines, with the race detector; see races.go
-//	suite race N       one of those shares, with its slow tests
-//	suite core         the tests on hosts that `make test` has; see lists.go
-//	suite fixed        the other tests on hosts that every run of CI has
-//	suite rotating     the tests on hosts that this commit adds; see rotation.go
-//	suite old-kernel   some tests on hosts, with the code paths of an old kernel; see lists.go
-//	suite share N      one share of the rotation
-//	suite long [NAME]  the slices of the long tier, or those of one name; see slices.go
-//	suite due MINUTES  the most overdue slices that fit
-//	suite list         the record of the slices, and this commit's turn
+//	suite unit        the packages that need no test hosts
+//	suite race        those of them that start goroutines, with the race detector
+//	suite core        the tests on hosts that `make test` has; see lists.go
+//	suite e2e         the tests on hosts, and the fixed cases in cases.txt
+//	suite old-kernel  some tests on hosts, with the code paths of an old kernel; see lists.go
+//	suite soak        long tests with drawn seeds; see jobs.go
 //
 // `go test` runs the tests of a package in turn, and most tests on hosts wait for half of their time. So each of them
 // gets a process of its own here, and some run side by side. No test is run twice, and a skipped one has failed.
 //
-// `make NAME` is short for `make test-long SLICE=NAME`. A slice that has never passed is expected to take ten minutes.
-// .ci/run ends with the 20 slowest tests, the failures and the time of each stage.
+// A run depends only on the source and its flags, and writes only to the test bed's folder. project_test.go checks that
+// some target runs every test, and that the jobs and the commands in comments and pages name tests that exist.
 //
 // # Keeping a test steady
 //
@@ -45,50 +40,52 @@
 //
 // # Services, sets and fleets
 //
-//   - `make zoo`: the tested programs, there and back twice under clients that check each answer; it also fails
-//     on a rollback after GO, a changed confinement and a signal to an unrelated process.
+//   - `make soak JOB=zoo`: the tested programs, there and back twice under clients that check each answer; it also
+//     fails on a rollback after GO, a changed confinement and a signal to an unrelated process.
 //   - `go test ./testenv/e2e/programs -run ASiteOnLoopback -set-moves 10`: a set is drained under load;
 //     `-run ASetKeeps -set-unix` adds Unix sockets and a common volume.
 //   - `go test ./testenv/e2e/programs -run RebootedInTurn -maintained 3`: three hosts reboot in turn while clients stay
 //     connected.
-//   - `make situations`: `drover explain` gives the cause and the next command in over 40 situations.
+//   - `make soak JOB=situations`: `drover explain` gives the cause and the next command in over 40 situations.
 //   - `go test ./testenv/e2e/watching -args -screenshots DIR`: the page in Chromium; every alert rule and panel query
 //     in Prometheus.
 //
 // # Settings
 //
-// `go test ./testenv/e2e/programs -run 'WhatWasSet|UsersAre'` uses the controllers available to the test hosts, which
-// may be none. `go test ./testenv/vm -run LimitsHold` boots a kernel that has all of them.
+// `go test ./testenv/e2e/programs -run WhatWasSet` uses the controllers available to the test hosts, which may be none.
+// `go test ./testenv/vm -run 'Debian13sKernel$' -parts limits` boots a kernel that has all of them.
 //
 // # Containers
 //
-//   - `make zoo`: nine programs under load with each manager; runtimes, cgroup managers, image stores, each network
-//     mode, UDP, IPv6; a compose project.
+//   - `make soak JOB=zoo`: nine programs under load with each manager; runtimes, cgroup managers, image stores, each
+//     network mode, UDP, IPv6; a compose project.
 //   - `go test ./testenv/e2e/compose`: five projects: two moves, an update, a restart of dockerd, a reboot, and a
 //     recovery from the bucket.
 //   - `go test ./testenv/e2e/programs -run 'AContainer|ACompose'`: the managers and systemd after a move, a refusal, a
 //     rollback or a recovery.
 //   - `go test ./testenv/e2e/programs -run OnABridge`: a set of podman's containers and services: a drain, a rollback,
 //     a recovery.
-//   - `make chaos-containers`: each participant killed between steps.
-//   - `make newer-docker`: docker 28, and time namespaces.
-//   - `make docker-releases`: moves between docker 26 and 29.
-//   - `go test ./testenv/vm -run AContainer`: AppArmor's default profile, and the limits of memory, CPU and pids.
+//   - `make soak JOB=chaos-containers`: each participant killed between steps.
+//   - `make soak JOB=newer-docker`: docker 28, and time namespaces.
+//   - `make soak JOB=docker-releases`: moves between docker 26 and 29.
+//   - `go test ./testenv/vm -run 'Debian13sKernel$' -parts docker`: AppArmor's default profile, and the limits of
+//     memory, CPU and pids.
 //
 // # Automatic failover
 //
 //   - `make failover-times`: the time from a host's death to the first answer elsewhere.
-//   - `make held-output`: held output through 25 power cuts, a move, and the deaths of the worker and the point host.
+//   - `make soak JOB=held-output`: held output through 25 power cuts, a move, and the deaths of the worker and the
+//     point host.
 //   - `go test ./testenv/e2e/recovery -run TestASurvivor`: a rebuild from a coordinator that has missed a start and two
 //     migrations.
-//   - `make failovers`: 500 drawn kills, hangs, suspends and cuts of test hosts and coordinators.
+//   - `make soak JOB=failovers`: 100 drawn kills, hangs, suspends and cuts of test hosts and coordinators.
 //   - `go test ./testenv/sim/leasesim -v -schedules 100000`: the same decisions with clocks that drift, jump and stop;
-//     `make mutations` breaks 13 of their rules.
+//     `make soak JOB=mutations` breaks 13 of their rules.
 //
 // # Packages
 //
-// `make installs` builds the packages, and installs those for amd64 on hosts without a compiler. Those for arm64 are
-// not run: their dependencies and symbols must resolve.
+// `make test-packages` builds the packages, and installs those for amd64 on hosts without a compiler. Those for arm64
+// are not run: their dependencies and symbols must resolve.
 //
 // # Coordinators and buckets
 //

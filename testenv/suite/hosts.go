@@ -1,118 +1,130 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
+	"slices"
 	"strings"
-	"sync"
-	"syscall"
-	"time"
 
+	"drover/internal/errs"
 	"drover/internal/testseed"
-	"drover/internal/wait"
 	"drover/testenv/built"
-	"drover/testenv/host"
+	"drover/testenv/rootfs"
 )
+
+// casesFile has the command lines that have once failed in a soak. e2e runs them.
+const casesFile = "testenv/suite/cases.txt"
 
 // hostTest is one test of a package that needs test hosts or virtual machines.
 type hostTest struct {
 	pkg, file, name string // the paths begin at the module's root
 	race            bool   // it runs with the race detector
-	seed            int    // 0 leaves the seed to the environment
 }
 
-func (t hostTest) String() string {
-	if t.race {
-		return t.pkg + " " + t.name + " (race)"
+func (t hostTest) String() string { return t.pkg + " " + t.name }
+
+func (t hostTest) timeout() string {
+	if slowTests.has(t) {
+		return "30m"
 	}
-	return t.pkg + " " + t.name
+	return "15m"
 }
 
-// runOnHosts runs the tests in their order, some side by side, and then those that need the machine to themselves.
-func runOnHosts(ctx context.Context, r *results, tests []hostTest, parallel int) error {
-	programs, err := os.MkdirTemp("", "drover-programs-")
+func (t hostTest) task() task {
+	var again []string
+	for _, name := range []string{testseed.SeedEnv, built.KernelEnv, rootfs.WithEnv} {
+		if value := os.Getenv(name); value != "" {
+			again = append(again, name+"="+value)
+		}
+	}
+	again = append(again, fmt.Sprintf("go test -v -count 1 -timeout %s ./%s -run '^%s$'", t.timeout(), t.pkg, t.name))
+	if t.race {
+		again = append(again, "-races")
+	}
+	return task{name: t.String(), again: strings.Join(again, " "), alone: aloneTests.has(t), test: &t}
+}
+
+// command builds the package's test binary, unless another test has, and returns the command for this test alone.
+func (t hostTest) command(ctx context.Context) (*exec.Cmd, error) {
+	binary, err := built.Tests(ctx, "./"+t.pkg)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.timeout", t.timeout(), "-test.run", "^"+t.name+"$")
+	if t.race {
+		cmd.Args = append(cmd.Args, "-races")
+	}
+	cmd.Dir = t.pkg
+	return cmd, nil
+}
+
+func (s suite) core(ctx context.Context, r *results) error { return s.runOnHosts(ctx, r, inCore) }
+
+func (s suite) oldKernel(ctx context.Context, r *results) error {
+	defer setenv(built.KernelEnv, cmp.Or(os.Getenv(built.KernelEnv), oldKernel))()
+	return s.runOnHosts(ctx, r, oldKernelTests.has)
+}
+
+func (s suite) runOnHosts(ctx context.Context, r *results, choose func(hostTest) bool) error {
+	all, err := hostTests(s.packages)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(programs)
-	if os.Getenv(built.DirEnv) == "" {
-		if err := os.Setenv(built.DirEnv, programs); err != nil {
-			return err
-		}
-		defer os.Unsetenv(built.DirEnv)
+	var tasks []task
+	for _, t := range filter(all, choose) {
+		tasks = append(tasks, t.task())
 	}
-	run := func(t hostTest) { t.run(ctx, r) }
-	each(ctx, filter(tests, func(t hostTest) bool { return !aloneTests.has(t) }), parallel, run)
-	each(ctx, filter(tests, aloneTests.has), 1, run)
-	return errors.Join(ctx.Err(), host.Sweep(context.WithoutCancel(ctx))) // a test that was killed has left its bed
+	r.expected = len(tasks)
+	return runTasks(ctx, r, tasks, s.parallel)
 }
 
-var skipped = regexp.MustCompile(`(?m)^\s*--- SKIP: `)
-
-func (t hostTest) run(ctx context.Context, r *results) {
-	binary, err := built.Tests(ctx, "./"+t.pkg)
+func (s suite) e2e(ctx context.Context, r *results) error {
+	tasks, err := s.e2eTasks()
 	if err != nil {
-		if ctx.Err() == nil {
-			r.fail(t.String(), 0, err.Error())
-		}
-		return
+		return err
 	}
-	cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.timeout", "15m", "-test.run", "^"+t.name+"$")
-	cmd.Dir, cmd.WaitDelay, cmd.Env = t.pkg, time.Minute, os.Environ()
-	again := fmt.Sprintf("go test -v ./%s -run '^%s$'", t.pkg, t.name)
-	if t.race {
-		cmd.Args, again = append(cmd.Args, "-races"), again+" -races"
-	}
-	if t.seed != 0 {
-		seed := fmt.Sprintf("%s=%d", testseed.SeedEnv, t.seed)
-		cmd.Env, again = append(cmd.Env, seed), seed+" "+again
-	}
-	if kernel := os.Getenv(built.KernelEnv); kernel != "" {
-		again = built.KernelEnv + "=" + kernel + " " + again
-	}
-	began := time.Now()
-	said, err := cmd.CombinedOutput()
-	seconds := time.Since(began).Seconds()
-	if err == nil && (skipped.Match(said) || !strings.Contains(string(said), "--- PASS: "+t.name+" (")) {
-		err = errors.New("it has not run to its end")
-	}
-	if cmd.ProcessState != nil {
-		awaitInterrupt(ctx, cmd.ProcessState.Sys())
-	}
-	switch {
-	case ctx.Err() != nil:
-	case err != nil:
-		r.fail(t.String(), seconds, fmt.Sprintf("%s%v\nto repeat it: %s", said, err, again))
-	default:
-		r.pass(t.String(), seconds)
-		r.ok(t.String(), fmt.Sprintf("%.1fs\t%.1fs of CPU", seconds, (cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()).Seconds()))
-	}
+	r.expected = len(tasks)
+	r.print("%d tests; the output of those that run or have failed is in %s\n", len(tasks), r.dir)
+	return runTasks(ctx, r, tasks, s.parallel)
 }
 
-// awaitInterrupt gives ctx a second to end if a test has died of SIGINT. ctrl-C reaches the tests and this program at
-// once, and a test that it has ended must not count as failed. status is that of os.ProcessState.Sys.
-func awaitInterrupt(ctx context.Context, status any) {
-	if s, ok := status.(syscall.WaitStatus); ok && s.Signal() == syscall.SIGINT {
-		wait.Sleep(ctx, time.Second)
+// e2eTasks returns the shard's tests on hosts and fixed cases.
+func (s suite) e2eTasks() ([]task, error) {
+	all, err := hostTests(s.packages)
+	if err != nil {
+		return nil, err
 	}
+	var tasks []task
+	for _, t := range all {
+		t.race = raceTests.has(t)
+		leftOut := jobOnlyTests.has(t) || s.quick && (slowTests.has(t) || coreTests.has(t))
+		if !leftOut && s.shard.has(t.String()) {
+			tasks = append(tasks, t.task())
+		}
+	}
+	// The tests of a package are alike. Mixing them keeps three clusters of Kubernetes from running at once.
+	slices.SortFunc(tasks, func(a, b task) int { return cmp.Compare(hash(a.name), hash(b.name)) })
+	if s.quick {
+		return tasks, nil
+	}
+	cases, err := fixedCases()
+	return append(tasks, filter(cases, func(t task) bool { return s.shard.has(t.again) })...), err
 }
 
-// each calls f with the items in their order, n at once, until ctx ends.
-func each[T any](ctx context.Context, items []T, n int, f func(T)) {
-	var running sync.WaitGroup
-	slots := make(chan struct{}, n)
-	for _, item := range items {
-		if slots <- struct{}{}; ctx.Err() != nil {
-			break
-		}
-		running.Go(func() {
-			defer func() { <-slots }()
-			f(item)
-		})
+// fixedCases returns a task for each command line in casesFile.
+func fixedCases() (cases []task, err error) {
+	text, err := os.ReadFile(casesFile)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "read the fixed cases: %w", err)
 	}
-	running.Wait()
+	for i, line := range strings.Split(string(text), "\n") {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.HasPrefix(line, "#") {
+			cases = append(cases, task{name: fmt.Sprint("cases.txt:", i+1), again: line, alone: true})
+		}
+	}
+	return cases, nil
 }

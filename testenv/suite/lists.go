@@ -1,10 +1,6 @@
 package main
 
-import (
-	"slices"
-
-	"drover/internal/errs"
-)
+import "slices"
 
 // testList names tests on hosts by package; nil stands for all of a package.
 type testList map[string][]string
@@ -38,20 +34,41 @@ var coreTests = testList{
 	"worker/internal/keeper/pid1": nil,
 }
 
-// fixedTests are in every run of `.ci/run`, however long they take.
-var fixedTests = testList{
-	"testenv/e2e/moves":   {"TestKillPoints"}, // each turn takes the next few
-	"testenv/e2e/races":   nil,
-	"testenv/e2e/upgrade": {"TestCoordinatorsAreUpgradedFirst"}, // a fresh clone compiles the last release for it
-}
-
-// raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.
+// raceTests run with the race detector in `make e2e`. Their packages have the flag -races for that. `make test` runs
+// them without it, except the slowRaceTests.
 var raceTests = testList{"worker/internal/workloads": nil}
+
+// slowRaceTests take over five seconds each.
+var slowRaceTests = testList{
+	"worker/internal/workloads": {
+		"TestAConnectionOutlivesTheDeathOfWhoHeldIt",
+		"TestAConnectionOutlivesTheDeathOfWhoHeldIt",
+		"TestAConnectionOutlivesTheMoveOfItsAddress",
+		"TestADrillTouchesNothing",
+		"TestADumpIsSeenThroughWhoseWorkerHasDied",
+		"TestAPointAfterAFailedFreezeIsTheTree",
+		"TestARestoreTakesItsFilesBackToTheCheckpoint",
+		"TestARestoreWhoseWorkerDiesChangesNoFile",
+		"TestARestoredTreeSaysThatItsMemoryDoesNotCome",
+		"TestATreeGoesOnFromARestorePoint",
+		"TestATreeThatCannotBeDumpedLazilyGetsPoints",
+		"TestATreeThatIsStoppedHasOneLock",
+		"TestATreeThatLivesElsewhereByNowStandsStillUntilItsWorkloadIsGivenBack",
+		"TestAnEncryptedPointSaysNothingAndIsRestored",
+		"TestEveryFinalStateOfACheckpointAndARestore",
+		"TestTheImagesStayOfATreeThatMayDie",
+		"TestTheImagesStayOfATreeThatMayDie",
+		"TestTreesAreTakenBackWithTheFileSystemsOfTheirHost",
+		"TestTreesThatAreTakenBackTogetherDoNotContradictEachOther",
+		"TestWhatAHostHasInAVolumesPlaceComesBack",
+		"TestWhatAHostHasInAVolumesPlaceComesBack",
+	},
+}
 
 // oldKernel is the oldest kernel of Debian's that drover supports.
 const oldKernel = "6.1"
 
-// oldKernelTests run in the long tier with the code paths of oldKernel too. They reach the fallbacks, and ask for no
+// oldKernelTests also run with the code paths of oldKernel. They reach the fallbacks, and ask for no
 // feature of a newer kernel.
 var oldKernelTests = testList{
 	"testenv/e2e/moves":    {"TestADatabaseMovesAndAHostIsDrained", "TestAMoveIsUndoneWhenTheTargetsHostDies"},
@@ -70,16 +87,43 @@ var aloneTests = testList{
 	"testenv/install":  {"TestTheManualLeadsThroughPatchDay"},
 }
 
-// longTests run only as slices of the long tier, because each takes longer than a share of the rotation.
-var longTests = testList{
-	"testenv/vm": {"TestPodsKeepTheirClassesAndLimits"},
-	"testenv/e2e/kube": {
-		"TestADatabaseOnCSIVolumesIsDrainedUnderLoad", // it builds csi-provisioner
-		"TestPodsOutliveAnUpgradeOfCoordinatorsFirst",
-		"TestPodsOutliveAnUpgradeOfWorkersFirst",
+// slowTests take about two minutes or more beside others, with what they download and build on a fresh machine. One of
+// them would take a run of CI over its time, so QUICK=1 leaves them out.
+var slowTests = testList{
+	"testenv/e2e/compose": nil,
+	"testenv/e2e/kube":    nil,
+	"testenv/vm":          nil,
+
+	"testenv/e2e/networks": {"TestAnAdoptedServicePublishesItsPort"},
+	"testenv/e2e/programs": {
+		"TestAComposeProjectMovesAsASet",
+		"TestAHardenedServiceMovesAndIsConfinedAsBefore",
+		"TestContainersOnABridgeStayTogether",
+		"TestTheMembersOfAProjectFollowCompose",
+		"TestTheUnitOfAProjectFollowsIt",
+		"TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired",
 	},
-	"testenv/e2e/upgrade": {"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst", "TestEveryKindOutlivesAnUpgradeOfWorkersFirst"},
-	"testenv/install":     {"TestThePackagesOfACloneDoTheThreeJobs"}, // it builds CRIU
+	"testenv/e2e/races": {"TestAClusterDoesManyThingsAtOnceWithoutARace"},
+	"testenv/e2e/site": {
+		"TestABareHostIsPreparedForASite",
+		"TestTheManualLeadsASiteToABareHost",
+	},
+	"testenv/e2e/upgrade": {
+		"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst",
+		"TestEveryKindOutlivesAnUpgradeOfWorkersFirst",
+	},
+	"testenv/e2e/watching": {"TestThePageTakesAWorkloadThroughItsLife"},
+	"testenv/install": {
+		"TestTheManualLeadsOutOfDrover",
+		"TestTheManualLeadsThroughPatchDay",
+		"TestThePackagesOfACloneDoTheThreeJobs",
+	},
+	"testenv/testbed": {"TestTheREADMELeadsThroughTheThreeJobs"},
+}
+
+// jobOnlyTests are left to their jobs.
+var jobOnlyTests = testList{
+	"testenv/vm": {"TestPodsKeepTheirClassesAndLimits"}, // over 20 minutes of emulation, on an idle machine
 }
 
 func (l testList) has(t hostTest) bool {
@@ -87,35 +131,5 @@ func (l testList) has(t hostTest) bool {
 	return has && (names == nil || slices.Contains(names, t.name))
 }
 
-// check fails if the list names a test that does not exist.
-func (l testList) check(all []hostTest) error {
-	for pkg, names := range l {
-		of := filter(all, func(t hostTest) bool { return t.pkg == pkg })
-		missing := filter(names, func(name string) bool {
-			return !slices.ContainsFunc(of, func(t hostTest) bool { return t.name == name })
-		})
-		if len(of) == 0 || len(missing) > 0 {
-			return errs.New(errs.NotFound, "%s has no tests on hosts %v", pkg, missing).WithNext("correct testenv/suite/lists.go")
-		}
-	}
-	return nil
-}
-
-// inCore reports whether `make test` runs a test. Of the raceTests it runs the cheap ones, without the detector.
-func (rec record) inCore(t hostTest) bool {
-	detected := t
-	detected.race = true
-	return coreTests.has(t) || raceTests.has(t) && rec[detected.String()].seconds <= cheapSeconds
-}
-
-// mayRotate reports whether no list keeps the test in every run.
-func mayRotate(t hostTest) bool { return !coreTests.has(t) && !fixedTests.has(t) && !raceTests.has(t) }
-
-// listedForCI returns the tests that the lists add to `make test` in every run of `.ci/run`.
-func listedForCI(all []hostTest) []hostTest {
-	withRace := filter(all, raceTests.has)
-	for i := range withRace {
-		withRace[i].race = true
-	}
-	return append(filter(all, fixedTests.has), withRace...)
-}
+// inCore reports whether `make test` runs a test.
+func inCore(t hostTest) bool { return coreTests.has(t) || raceTests.has(t) && !slowRaceTests.has(t) }

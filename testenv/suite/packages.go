@@ -96,14 +96,14 @@ func concurrentPackages(all []goPackage) []goPackage {
 	return filter(unitPackages(all), func(p goPackage) bool { return p.name() != "testenv/sim" && p.startsGoroutines() })
 }
 
-// hostTests returns the tests of all packages that need test hosts or virtual machines, without the longTests.
+// hostTests returns the tests of all packages that need test hosts or virtual machines.
 func hostTests(all []goPackage) (tests []hostTest, err error) {
 	for _, p := range filter(all, func(p goPackage) bool { return p.needsHosts() || p.needsMachines() }) {
 		of, err := p.tests()
 		if err != nil {
 			return nil, err
 		}
-		tests = append(tests, slices.DeleteFunc(of, longTests.has)...)
+		tests = append(tests, of...)
 	}
 	return tests, nil
 }

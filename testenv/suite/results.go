@@ -1,7 +1,8 @@
 package main
 
 import (
-	"errors"
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -52,23 +53,54 @@ func cause(output string) []string {
 	return picked[max(0, len(picked)-causeLines):]
 }
 
-// results counts the tests of a stage and prints its progress. It is safe for concurrent use.
+// results counts the tests of a stage, prints its progress and keeps its files. It is safe for concurrent use.
 type results struct {
-	out io.Writer
+	out      io.Writer
+	dir      string // has results.json and the logs
+	began    time.Time
+	brief    bool // a failure prints its cause, and not all of its output
+	expected int  // the number of tasks; 0 if it is not known
 
-	mu       sync.Mutex
-	passed   int
-	failed   []string
-	outcomes []outcome
-	causes   strings.Builder // a few lines of each failure
-	outputs  strings.Builder // all that the failed tests said
+	mu     sync.Mutex
+	passed int
+	failed []failure
+	logs   int   // numbers the log files
+	lost   error // why a result or a log could not be written
 }
 
-// outcome is the result of one test.
-type outcome struct {
+// failure is a test that has failed, or a package that has failed outside its tests.
+type failure struct {
 	name   string
-	took   time.Duration
-	passed bool
+	again  string // the command line that repeats it
+	advice string // may be ""
+	log    string // the file with its output
+	cause  []string
+}
+
+// newResults makes a folder for the stage in the test bed's logs.
+func newResults(out io.Writer, bed, stage string) (*results, error) {
+	now := time.Now()
+	dir := filepath.Join(bed, "logs", fmt.Sprintf("%s-%s-%d", now.UTC().Format("20060102-150405"), stage, os.Getpid()))
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, errs.New(errs.Failed, "make the folder of the results: %w", err)
+	}
+	return &results{out: out, dir: dir, began: now}, nil
+}
+
+var notInFileName = regexp.MustCompile(`[^\w.]+`)
+
+// logFile returns a new path for the output of a test.
+func (r *results) logFile(name string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.logs++
+	return filepath.Join(r.dir, fmt.Sprintf("%03d-%.200s.log", r.logs, notInFileName.ReplaceAllString(name, "-")))
+}
+
+func (r *results) print(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fmt.Fprintf(r.out, format, args...)
 }
 
 // pass counts a test.
@@ -76,70 +108,94 @@ func (r *results) pass(name string, seconds float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.passed++
-	r.outcomes = append(r.outcomes, outcome{name, time.Duration(seconds * float64(time.Second)), true})
+	r.record(name, "pass", seconds, "")
 }
 
-// fail counts a test, or a package that failed outside its tests, and prints all that it said.
-func (r *results) fail(name string, seconds float64, output string) {
+// ok prints that a package or a task has passed.
+func (r *results) ok(name string, seconds float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.failed = append(r.failed, name)
-	r.outcomes = append(r.outcomes, outcome{name, time.Duration(seconds * float64(time.Second)), false})
-	fmt.Fprintf(&r.causes, "%s:\n", name)
-	for _, line := range cause(output) {
-		fmt.Fprintf(&r.causes, "    %.400s\n", line)
-	}
-	fmt.Fprintf(io.MultiWriter(r.out, &r.outputs), "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
+	fmt.Fprintf(r.out, "ok  \t%s\t%.1fs%s\n", name, seconds, r.progress())
 }
 
-// ok prints that a package or a test on hosts has passed, and what that took.
-func (r *results) ok(name, took string) {
+// fail counts and prints a failure, and writes its log.
+func (r *results) fail(f failure, seconds float64, output string) {
+	if f.log == "" {
+		f.log = r.logFile(f.name)
+	}
+	f.cause = cause(output)
+	output = strings.TrimRight(output, "\n") + "\n"
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	fmt.Fprintf(r.out, "ok  \t%s\t%s\n", name, took)
+	r.failed = append(r.failed, f)
+	r.lost = cmp.Or(r.lost, os.WriteFile(f.log, []byte(output), 0o644))
+	r.record(f.name, "fail", seconds, output)
+	if !r.brief {
+		fmt.Fprint(r.out, output)
+	}
+	fmt.Fprintf(r.out, "FAIL\t%s\t%.1fs%s\n", f.name, seconds, r.progress())
+	if r.brief {
+		f.describe(r.out)
+	}
 }
 
-// save writes two files named after the stage: in times/ a line for each test, with its seconds first, and in
-// failures/ a few lines of each failure. It adds the whole output of the failures to logs/, where no later run removes it.
-func (r *results) save(bed, stage string) error {
-	var times strings.Builder
-	for _, o := range r.outcomes {
-		fmt.Fprintf(&times, "%7.1f s  %s\n", o.took.Seconds(), o.name)
+func (f failure) describe(out io.Writer) {
+	for _, line := range f.cause {
+		fmt.Fprintf(out, "    | %.400s\n", line)
 	}
-	if len(r.failed) > 0 {
-		if err := keepLog(r.out, bed, stage, r.outputs.String()); err != nil {
-			return err
-		}
+	fmt.Fprintf(out, "    its output: %s\n    to repeat it: %s\n", f.log, f.again)
+	if f.advice != "" {
+		fmt.Fprintf(out, "    %s\n", f.advice)
 	}
-	for dir, text := range map[string]string{"times": times.String(), "failures": r.causes.String()} {
-		if err := os.MkdirAll(filepath.Join(bed, dir), 0o755); err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(bed, dir, stage), []byte(text), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
-// keepLog writes the output of a failure to a new file in the test bed's folder, and prints its path.
-func keepLog(out io.Writer, bed, name, text string) error {
-	file := filepath.Join(bed, "logs", time.Now().UTC().Format("20060102-150405-")+strings.ReplaceAll(name, "/", "-")+".log")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644)); err != nil {
-		return errs.New(errs.Failed, "keep the output of a failure: %w", err)
+// progress returns the end of a task's line. The caller holds the lock.
+func (r *results) progress() string {
+	if r.expected == 0 {
+		return ""
 	}
-	fmt.Fprintf(out, "the output of what has failed is in %s\n", file)
-	return nil
+	return fmt.Sprintf("\t[%d/%d, %d failed, %.0f min]", r.passed+len(r.failed), r.expected, len(r.failed), time.Since(r.began).Minutes())
 }
 
-// conclude prints the totals. It returns an error if a test has failed or none has run.
+// record adds a test to results.json, as events of `go test -json`. The caller holds the lock.
+func (r *results) record(name, action string, seconds float64, output string) {
+	pkg, test, _ := strings.Cut(name, " ")
+	pkg = "drover/" + pkg
+	now := time.Now()
+	events := []event{{Time: now.Add(-time.Duration(seconds * float64(time.Second))), Action: "run", Package: pkg, Test: test}}
+	for line := range strings.Lines(output) {
+		events = append(events, event{Time: now, Action: "output", Package: pkg, Test: test, Output: line})
+	}
+	events = append(events, event{Time: now, Action: action, Package: pkg, Test: test, Elapsed: seconds})
+
+	file, err := os.OpenFile(filepath.Join(r.dir, "results.json"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		r.lost = cmp.Or(r.lost, err)
+		return
+	}
+	defer file.Close()
+	for _, e := range events {
+		r.lost = cmp.Or(r.lost, json.NewEncoder(file).Encode(e))
+	}
+}
+
+// conclude prints the failures again, and the totals. It returns an error if a test has failed or none has run.
 func (r *results) conclude(stage string) error {
+	for _, f := range r.failed {
+		fmt.Fprintf(r.out, "\nFAIL\t%s\n", f.name)
+		f.describe(r.out)
+	}
+	if r.passed+len(r.failed) == 0 {
+		os.Remove(r.dir) // unless an interrupted test has a log in it
+		return errs.New(errs.Failed, "the stage %s has run no test", stage)
+	}
 	fmt.Fprintf(r.out, "%s: %d passed, %d failed\n", stage, r.passed, len(r.failed))
 	if len(r.failed) > 0 {
-		return errs.New(errs.Failed, "failed: %s", strings.Join(r.failed, ", ")).WithNext("run one alone: go test -v ./PACKAGE -run TEST")
+		return errs.New(errs.Failed, "the stage %s has failed", stage).WithNext("its results and logs are in %s", r.dir)
 	}
-	if r.passed == 0 {
-		return errs.New(errs.Failed, "the stage %s has no tests", stage)
+	if r.lost != nil {
+		return errs.New(errs.Failed, "keep the results: %w", r.lost)
 	}
 	return nil
 }

@@ -3,16 +3,17 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"drover/internal/errs"
+	"golang.org/x/sys/unix"
+
 	"drover/testenv/built"
 )
 
@@ -39,6 +40,15 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
+func read(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 const head = "package p\nimport (\"os\"; \"testing\")\nvar _ = os.Exit\n"
 
 // mixed has a test that passes, and one for each way of not passing that a test binary survives.
@@ -56,13 +66,13 @@ func TestUnitTestsThatDoNotPassFailTheStage(t *testing.T) {
 		"exits/p_test.go":  head + `func TestIt(t *testing.T) { t.Log("last words"); os.Exit(3) }`,
 	})
 	var out strings.Builder
-	r := &results{out: &out}
+	r := &results{out: &out, dir: t.TempDir()}
 	if err := runUnits(t.Context(), r, all, false); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"mixed TestBad", "mixed TestSkipped", "mixed TestPartly/part", "broken", "exits"} {
-		if !slices.ContainsFunc(r.failed, func(name string) bool { return strings.HasPrefix(name, want) }) {
-			t.Errorf("%s is not among the failures %q", want, r.failed)
+		if !slices.ContainsFunc(r.failed, func(f failure) bool { return strings.HasPrefix(f.name, want) }) {
+			t.Errorf("%s is not among the failures %q", want, failedNames(r))
 		}
 	}
 	for text, want := range map[string]bool{"said by the bad one": true, "noSuchFunction": true, "last words": true, "said by the good one": false} {
@@ -90,40 +100,91 @@ func TestTheSummaryHasTheLastWordsBeforeTheLogs(t *testing.T) {
 	}
 }
 
+func failedNames(r *results) (names []string) {
+	for _, f := range r.failed {
+		names = append(names, f.name)
+	}
+	slices.Sort(names)
+	return names
+}
+
 func TestEachTestOnHostsRunsOnceAndMustPass(t *testing.T) {
 	all, err := module(t, map[string]string{"mixed/p_test.go": mixed + "func TestLeaves(*testing.T) { os.Exit(0) }\nfunc Testimony() {}"})[0].tests()
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &results{out: &strings.Builder{}}
-	each(t.Context(), all, 2, func(one hostTest) { one.run(t.Context(), r) })
-	slices.Sort(r.failed)
-	if want := []string{"mixed TestBad", "mixed TestLeaves", "mixed TestPartly", "mixed TestSkipped"}; r.passed != 1 || !slices.Equal(r.failed, want) {
-		t.Errorf("%d passed and %q failed, want 1 and %q", r.passed, r.failed, want)
+	var tasks []task
+	for _, one := range all {
+		tasks = append(tasks, one.task())
+	}
+	var out strings.Builder
+	r := &results{out: &out, dir: t.TempDir(), brief: true, expected: len(tasks)}
+	if err := runTasks(t.Context(), r, tasks, 2); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"mixed TestBad", "mixed TestLeaves", "mixed TestPartly", "mixed TestSkipped"}
+	if r.passed != 1 || !slices.Equal(failedNames(r), want) {
+		t.Fatalf("%d passed and %q failed, want 1 and %q", r.passed, failedNames(r), want)
+	}
+
+	bad := r.failed[slices.IndexFunc(r.failed, func(f failure) bool { return f.name == "mixed TestBad" })]
+	for _, text := range []string{"said by the bad one", bad.log, bad.again, "[5/5, 4 failed"} {
+		if !strings.Contains(out.String(), text) {
+			t.Errorf("%q is not printed before the end:\n%s", text, &out)
+		}
+	}
+	if logs, _ := filepath.Glob(filepath.Join(r.dir, "*.log")); len(logs) != len(want) || !strings.Contains(read(t, bad.log), "said by the bad one") {
+		t.Errorf("the logs are %q, and one has: %s", logs, read(t, bad.log))
+	}
+	said, err := exec.CommandContext(t.Context(), "sh", "-c", bad.again).CombinedOutput()
+	if err == nil || !strings.Contains(string(said), "said by the bad one") || strings.Contains(string(said), "TestGood") {
+		t.Errorf("%s does not repeat the failure alone: %v\n%s", bad.again, err, said)
+	}
+	again := &results{out: io.Discard, dir: t.TempDir()}
+	err = count(again, strings.NewReader(read(t, filepath.Join(r.dir, "results.json"))), false)
+	if err != nil || again.passed != 1 || !slices.Equal(failedNames(again), want) {
+		t.Errorf("results.json has %d passes and the failures %q: %v", again.passed, failedNames(again), err)
 	}
 }
 
-func TestOnlyATestThatDiedOfSIGINTWaitsForTheInterrupt(t *testing.T) {
-	for signal, waits := range map[syscall.Signal]bool{syscall.SIGINT: true, syscall.SIGKILL: false} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			defer cancel()
-			if awaitInterrupt(ctx, syscall.WaitStatus(signal)); (ctx.Err() != nil) != waits {
-				t.Errorf("after signal %d the context says %v", signal, ctx.Err())
-			}
-		})
+func TestAnInterruptedTaskLeavesNoChildNoFileAndNoResult(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := unix.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	scratch := make(chan string)
+	go func() { // the task's child holds the pipe open for as long as it lives
+		var dir string
+		if f, err := os.Open(pipe); err == nil {
+			_, _ = fmt.Fscanln(f, &dir)
+			interrupt()
+			_, _ = io.Copy(io.Discard, f)
+			f.Close()
+		}
+		scratch <- dir
+	}()
+	r := &results{out: io.Discard, dir: t.TempDir()}
+	err := runTasks(ctx, r, []task{
+		{name: "before", again: "true"},
+		{name: "hangs", again: `sh -c '(touch "$GOTMPDIR/left"; echo "$GOTMPDIR"; exec sleep 3600) >` + pipe + ` & wait'`},
+		{name: "after", again: "true"},
+	}, 1)
+	if !errors.Is(err, context.Canceled) || r.passed != 1 || len(r.failed) != 0 {
+		t.Errorf("%d passed and %q failed: %v", r.passed, failedNames(r), err)
+	}
+	dir := <-scratch
+	if _, err := os.Stat(dir); dir == "" || err == nil {
+		t.Errorf("the temporary folder %q is left", dir)
 	}
 }
 
-func TestAListMayNameOnlyTestsThatExist(t *testing.T) {
-	all := []hostTest{{pkg: "some", name: "TestA"}, {pkg: "some", name: "TestB"}, {pkg: "whole", name: "TestA"}, {pkg: "none", name: "TestA"}}
-	list := testList{"some": {"TestB"}, "whole": nil}
-	if got := names(filter(all, list.has)); list.check(all) != nil || !slices.Equal(got, []string{"some TestB", "whole TestA"}) {
-		t.Errorf("the list has %q: %v", got, list.check(all))
-	}
-	for _, outdated := range []testList{{"some": {"TestRenamed"}}, {"moved": nil}} {
-		if err := outdated.check(all); errs.KindOf(err) != errs.NotFound {
-			t.Errorf("with the list %v: %v", outdated, err)
+func TestAShardIsANumberAndACount(t *testing.T) {
+	for text, valid := range map[string]bool{"1/1": true, "2/5": true, "0/5": false, "6/5": false, "2": false, "2/5x": false, "": false} {
+		var s shard
+		if err := s.Set(text); (err == nil) != valid || valid && s.String() != text {
+			t.Errorf("%q is read as %v: %v", text, s, err)
 		}
 	}
 }

@@ -11,10 +11,16 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"drover/internal/errs"
+	"drover/internal/testseed"
 	"drover/testenv/internal/race"
 )
+
+func (s suite) unit(ctx context.Context, r *results) error {
+	return runUnits(ctx, r, unitPackages(s.packages), false)
+}
 
 // runUnits runs the packages with `go test`, and further flags for that.
 func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bool, flags ...string) error {
@@ -38,7 +44,7 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bo
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	unread := count(r, events)
+	unread := count(r, events, withRace)
 	_, _ = io.Copy(io.Discard, events) // it could not end otherwise
 	if err := cmd.Wait(); unread != nil || err != nil && len(r.failed) == 0 {
 		return errs.New(errs.Failed, "go test: %w", errors.Join(unread, err))
@@ -48,13 +54,15 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bo
 
 // event is a line of `go test -json`.
 type event struct {
-	Action, Package, Test, Output string
-	ImportPath, FailedBuild       string
-	Elapsed                       float64
+	Time                    time.Time
+	Action, Package         string
+	Test, Output            string  `json:",omitempty"`
+	ImportPath, FailedBuild string  `json:",omitempty"`
+	Elapsed                 float64 `json:",omitempty"`
 }
 
 // count reads the events of `go test -json` to their end.
-func count(r *results, events io.Reader) error {
+func count(r *results, events io.Reader, withRace bool) error {
 	type key struct{ pkg, test string }
 	said, blamed := map[key][]string{}, map[string]bool{}
 	for dec := json.NewDecoder(events); dec.More(); {
@@ -68,12 +76,12 @@ func count(r *results, events io.Reader) error {
 		case e.Output != "":
 			said[k] = append(said[k], e.Output)
 		case e.Action == "pass" && test == "":
-			r.ok(name, fmt.Sprintf("%.1fs", e.Elapsed))
+			r.ok(name, e.Elapsed)
 		case e.Action == "pass" && !sub:
 			r.pass(name, e.Elapsed)
 			delete(said, k)
 		case test != "" && (e.Action == "skip" || e.Action == "fail" && !sub):
-			r.fail(name, e.Elapsed, strings.Join(said[k], ""))
+			r.fail(failure{name: name, again: repeatUnit(e.Package, test, withRace)}, e.Elapsed, strings.Join(said[k], ""))
 			delete(said, k)
 			blamed[e.Package] = true
 		case e.Action == "fail" && test == "": // also after a crash or a timeout, whose test never ends
@@ -84,9 +92,24 @@ func count(r *results, events io.Reader) error {
 				}
 			}
 			if len(rest) > 0 || !blamed[e.Package] {
-				r.fail(name, e.Elapsed, strings.Join(rest, ""))
+				r.fail(failure{name: name, again: repeatUnit(e.Package, test, withRace)}, e.Elapsed, strings.Join(rest, ""))
 			}
 		}
 	}
 	return nil
+}
+
+// repeatUnit returns the command line that runs a unit test alone, or for "" its package.
+func repeatUnit(importPath, test string, withRace bool) string {
+	line := "go test -v -count 1 ./" + shortName(importPath)
+	if test != "" {
+		line += fmt.Sprintf(" -run '^%s$'", test)
+	}
+	if withRace {
+		line = "CGO_ENABLED=1 " + line + " -race -short"
+	}
+	if seed := os.Getenv(testseed.SeedEnv); seed != "" {
+		line = testseed.SeedEnv + "=" + seed + " " + line
+	}
+	return line
 }

@@ -35,7 +35,7 @@ func recipe(t *testing.T, target string) string {
 	cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--no-print-directory", "-C", "../..", target)
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 	said, err := cmd.CombinedOutput()
-	if err != nil || strings.Contains(string(said), "SLICE=") { // an unknown target is taken for a slice
+	if err != nil {
 		t.Fatalf("make has no target %s: %v\n%s", target, err, said)
 	}
 	return string(said)

@@ -18,7 +18,7 @@
 //
 // # Tests
 //
-// Each kernel has one test, whose parts share a cluster. In the rotation the seed chooses one part; -parts names
+// Each kernel has one test, whose parts share a cluster. In `make e2e` the seed chooses one part; -parts names
 // others.
 //
 //   - memory: programs that write and remap their memory find no wrong page after a move there and back.
@@ -34,12 +34,11 @@
 // whose clock is ahead is paused until the other has caught up.
 //
 // TestPodsKeepTheirClassesAndLimits has two nodes of Kubernetes and drover in one machine. The control plane is
-// outside, behind a tap. It is too slow for the rotation, and runs only as `make pod-limits`.
+// outside, behind a tap. It is too slow for `make e2e`, and runs in `make test-pods`.
 //
 // # An old kernel's code paths
 //
 // Without a machine, `make test-core KERNEL=6.1` links the tests on hosts and their programs so that each probe of a
-// newer feature fails (internal/linux/oldkernel). With `go test`, DROVER_KERNEL=6.1 does that for the programs. Such
-// runs are not recorded, and tests of the newer features fail in them. They show the fallbacks, not an old kernel's
-// faults.
+// newer feature fails (internal/linux/oldkernel). With `go test`, DROVER_KERNEL=6.1 does that for the programs. Tests
+// of the newer features fail in such runs. They show the fallbacks, not an old kernel's faults.
 package vm

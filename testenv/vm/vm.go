@@ -94,7 +94,8 @@ func Start(ctx context.Context, log io.Writer, o Options) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "drover-vm-") // short: the path of a unix socket may have 107 bytes
+	// It lies beside the folders of t.TempDir. Its name is short, because the path of a Unix socket may have 107 bytes.
+	dir, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "drover-vm-")
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a machine's folder: %w", err)
 	}

@@ -6,7 +6,7 @@
 // # The cluster and its workloads
 //
 // There are three coordinators, four workers with systemd and podman, and a desk for the operator and the clients.
-// `make year-docker` is a shorter run with docker in place of podman. The workloads begin like this:
+// `make soak JOB=year-docker` is a shorter run with docker in place of podman. The workloads begin like this:
 //
 //   - job is a `drover run --restart always`. It has a point every 6 s, one in a bucket every 10 s, and a read-only
 //     volume.
@@ -20,7 +20,7 @@
 // cache, db and memo are in a cluster network, unless the year begins under the last release. cache or memo has a
 // published port.
 //
-// In two more slices, and with `-manager compose`, box is a service of a compose project, unless the year begins under
+// In two more runs, and with `-manager compose`, box is a service of a compose project, unless the year begins under
 // the last release. The project has an env_file, a bind mount, a health check, a one-shot service, and a stopped one
 // with a volume. After each round it gets a new image and `docker compose up -d`.
 //
@@ -89,18 +89,18 @@
 //
 // # Running it
 //
-//	make year                                           # twenty seeds of 250 steps, a slice each
-//	make year ARGS='-seed 7 -seeds 1 -keep /tmp/logs'   # keeps the trace, also of a run that passes
-//	make year ARGS='-script /tmp/failed -shrink 10'     # plays a script, and shortens it if it fails
-//	make year ARGS='-workload db -events "reboot|migrate"'
-//	make year ARGS='-cast memo -like "^crash|--mode cold"'    # only this workload, and only such steps
-//	make year-rush                                      # four seeds of 250 orders
-//	make year-docker
-//	make year-faults
+//	make soak JOB=year                                            # twenty seeds of 250 steps, a run each
+//	make soak JOB=year/1 ARGS='-seed 7 -seeds 1 -keep /tmp/logs'  # keeps the trace, also of a run that passes
+//	make soak JOB=year/1 ARGS='-script /tmp/failed -shrink 10'    # plays a script, and shortens it if it fails
+//	make soak JOB=year/1 ARGS='-workload db -events "reboot|migrate"'
+//	make soak JOB=year/1 ARGS='-cast memo -like "^crash|--mode cold"'  # only this workload, and only such steps
+//	make soak JOB=year-rush                                       # four seeds of 250 orders
+//	make soak JOB=year-docker
+//	make soak JOB=year-faults
 //
 // With ARGS, seeds are played side by side, one for each core; `ARGS='-parallel 1'` plays one at a time.
 //
-// Three more slices of `make year`, of 150 steps each, take the code paths of Linux 6.1 ([drover/testenv/vm]).
+// Three more runs of the job year, of 150 steps each, take the code paths of Linux 6.1 ([drover/testenv/vm]).
 //
 // Without -seed, the seeds follow from DROVER_SEED. DROVER_PART=2/5 plays a fifth of them.
 //
@@ -125,7 +125,7 @@
 //   - Only the workers' state and the volumes of `drover run` are on disks that fill up. A coordinator gets failing
 //     writes instead: a file size limit of 0.
 //   - A firewall's reload spares the tables of podman and docker.
-//   - A power cut keeps what was written and not synced. `make powercut` covers that.
+//   - A power cut keeps what was written and not synced. `make soak JOB=powercut` covers that.
 //   - The operator vouches only for hosts that are off. Held output, recoveries from the bucket, `rearm --old-data`,
 //     `continue --force`, `rm host/NAME --off` and a whole rotation of the authority are not drawn.
 //   - Two `podman restart` at once can leave a container running without its network, which drover does not see. The

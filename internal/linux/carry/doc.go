@@ -96,7 +96,7 @@
 //   - `go test ./testenv/e2e/programs -run CarriedDescriptors`: every option, flag, epoll entry and number equals the
 //     source's, and CRIU's result.
 //   - `go test ./testenv/engine -run ExpandedImages`: a point's images equal CRIU's.
-//   - `make crowds`: 56 moves with churn and full queues lose no connection.
+//   - `make soak JOB=crowds`: 56 moves with churn and full queues lose no connection.
 //
 // The tree of the kill points ([drover/testenv/e2e/moves]) has enough idle connections to carry them, and so has the
 // redis in the virtual machines ([drover/testenv/vm]).

@@ -7,6 +7,6 @@
 // load, nodes that stay down, two hops among three nodes, PostgreSQL with a local and a CSI claim, an autoscaler's
 // drain, an upgrade from the last release in both orders, and the seed's five kill points and three parts of TestPods.
 //
-// `make chaos-kube` tests all of docs/kubernetes.md, also on containerd 2.1. It has 45 kill points and 22 with a claim,
+// `make test-pods` tests all of docs/kubernetes.md, also on containerd 2.1. It has 45 kill points and 22 with a claim,
 // three drains of 20 pods, and eight of a PostgreSQL.
 package kube

@@ -13,7 +13,7 @@
 // points_test.go lists each combination of operation, victim and fault with its expected outcome
 // (docs/architecture.md#failures). Faults within an operation strike at random times, and copying is prolonged by a
 // bandwidth limit. A full disk is a file size limit and a full tmpfs. Memory exhaustion is a full memory cgroup.
-// `make chaos-network` goes through the kill points with the tree in a cluster network.
+// `make soak JOB=chaos-network` goes through the kill points with the tree in a cluster network.
 //
 // The tree has plain threads and forks ([drover/internal/linux/plain]) and quiet connections
 // ([drover/internal/linux/carry]). The forks count each beat.

@@ -25,8 +25,8 @@ var (
 	zooRounds = flag.Int("zoo-rounds", 3, "how often the programs of -zoo move there and back")
 )
 
-// TestZoo moves programs as Debian ships them, there and back again, while clients work on them: `make zoo`. No command
-// has an option but those that say where: the host and the address.
+// TestZoo moves programs as Debian ships them, there and back again, while clients work on them: `make soak JOB=zoo`.
+// No command has an option but those that say where: the host and the address.
 func TestZoo(t *testing.T) {
 	chosen, rounds := testseed.Part(t, chooseFromZoo(t, *zooNames)), *zooRounds
 	if *zooNames == "" {

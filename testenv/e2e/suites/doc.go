@@ -2,10 +2,10 @@
 // PostgreSQL. Each is moved, rolled back and protected, and must end as its twin does, which runs at the same time and
 // is left alone. The tests need root, and install the programs from Debian on first use.
 //
-//	make suites                                     # all of them
-//	make suites ARGS='-suites python'               # one suite
-//	make suites ARGS='-suites pipe,test_signal'     # single programs
-//	make suites ARGS='-lanes 1'                     # one at a time, instead of four
+//	make soak JOB=suites                                     # all of them
+//	make soak JOB=suites ARGS='-suites python'               # one suite
+//	make soak JOB=suites ARGS='-suites pipe,test_signal'     # single programs
+//	make soak JOB=suites ARGS='-lanes 1'                     # one at a time, instead of four
 //
 // There are three suites:
 //

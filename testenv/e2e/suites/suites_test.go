@@ -51,7 +51,7 @@ func choose(all []program, names string) ([]program, error) {
 	}), nil
 }
 
-// TestSuites runs two stressors in turn. `make suites` runs all programs.
+// TestSuites runs two stressors in turn. `make soak JOB=suites` runs all programs.
 func TestSuites(t *testing.T) {
 	chosen := testseed.Next(t, stressors(), 2)
 	if *chosenNames != "" {
