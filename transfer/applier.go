@@ -77,9 +77,6 @@ func (a *applier) hello(h hello, begun bool) error {
 		return err
 	}
 	a.greeted, a.state.slots, a.state.features = true, a.limits.Slots, a.limits.Features&h.Features
-	if t, wants := a.target.(Greeted); wants {
-		return t.Greeted(h.Features)
-	}
 	return nil
 }
 

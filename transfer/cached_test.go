@@ -51,8 +51,9 @@ func TestNoSlotOfTheStockIsWrittenThatIsNeeded(t *testing.T) {
 				t.Fatal(err)
 			}
 			was, there := is[h.slot]
+			isOwn := held[page] == h.slot && holdersOf(h.slot, held) == 1
 			switch {
-			case h.put && used[h.slot]:
+			case h.put && used[h.slot] && !isOwn:
 				t.Fatalf("slot %d is written in a round in which it was held", h.slot)
 			case h.put && h.met, h.slot != 0 && !h.put && (!there || was != c):
 				t.Fatalf("content %d is taken for what is in slot %d: %d, %t", c, h.slot, was, there)

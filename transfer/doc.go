@@ -44,8 +44,8 @@
 // 512-byte pieces. When a page changes, it sends only the differing pieces, or the whole page if more than six differ.
 // Content that has moved to another address is not patched.
 //
-// A patch consists of the slot, the base slot, a mask and the pieces. If both ends support it ([InPlace]), a changed
-// page overwrites its slot when no other address uses that slot. This keeps the store as small as the tree.
+// A patch consists of the slot, the base slot, a mask and the pieces. A changed page overwrites its slot when no
+// other address uses that slot. This keeps the store as small as the tree.
 //
 // The target verifies each patched page by its digest. A hash collision, with a probability of 2^-48 per changed piece,
 // rolls the move back. Pieces of 256 bytes would save another third of the bytes, but double the memory for hashes.

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"bytes"
-	"encoding/json"
 	"testing"
 )
 
@@ -35,26 +34,6 @@ func TestTheEighthFeatureLengthensStateOnlyForThoseWhoAsk(t *testing.T) {
 		if s, err := decodeState(said); err != nil || s.features != c.want || len(said) != stateSize+int(c.want>>7) {
 			t.Errorf("%+v: STATE has %d bytes and the features %d: %v", c, len(said), s.features, err)
 		}
-	}
-}
-
-// Releases without features read and write that whole byte of STATE as the staged flag.
-func TestWithoutFeaturesStateIsAsItWas(t *testing.T) {
-	for _, staged := range []bool{false, true} {
-		b := state{staged: staged}.encode()
-		if was := map[bool]byte{true: 1}[staged]; b[16] != was {
-			t.Errorf("staged %t is said as %d", staged, b[16])
-		}
-		if s, err := decodeState(b); err != nil || s.staged != staged || s.features != 0 {
-			t.Errorf("staged %t is read as %+v, %v", staged, s, err)
-		}
-	}
-	if b, _ := json.Marshal(hello{}); bytes.Contains(b, []byte("features")) {
-		t.Errorf("HELLO without features is %s", b)
-	}
-	staged, err := decodeState(state{staged: true, features: 127}.encode())
-	if err != nil || !staged.staged || staged.features != 127 {
-		t.Errorf("%+v, %v", staged, err)
 	}
 }
 

@@ -11,23 +11,18 @@ import (
 	"drover/transfer/transfertest"
 )
 
-func TestAChangedPageKeepsItsSlotIfBothEndsCan(t *testing.T) {
+func TestAChangedPageKeepsItsSlot(t *testing.T) {
 	const n = 100
-	for _, c := range []struct {
-		source, target uint8
-		slots          int
-	}{{transfer.InPlace, transfer.InPlace, n}, {transfer.InPlace, 0, 2 * n}, {0, transfer.InPlace, 2 * n}} {
-		s := open(t, &transfertest.Memory{Lim: transfer.Limits{Features: c.target}}, transfer.SenderConfig{Features: c.source})
-		data := pages(n, 1)
-		s.must(s.Offer(procA, 0, data))
-		s.round()
-		data = scribble(data, 1)
-		s.must(s.Map(procA, 0, 0, data))
-		if got := s.finish(); got.Slots != c.slots || s.FinalReport().PagesPatched != n {
-			t.Errorf("%+v: %d slots, %+v", c, got.Slots, s.FinalReport())
-		}
-		s.holds(procA, 0, data)
+	s := open(t, &transfertest.Memory{}, transfer.SenderConfig{})
+	data := pages(n, 1)
+	s.must(s.Offer(procA, 0, data))
+	s.round()
+	data = scribble(data, 1)
+	s.must(s.Map(procA, 0, 0, data))
+	if got := s.finish(); got.Slots != n || s.FinalReport().PagesPatched != n {
+		t.Errorf("%d slots, %+v", got.Slots, s.FinalReport())
 	}
+	s.holds(procA, 0, data)
 }
 
 // The pages have few contents, so that addresses share slots, leave them and return to them.
@@ -37,8 +32,7 @@ func TestWritingInPlaceChangesNoOtherAddress(t *testing.T) {
 	contents := [][]byte{zero, scribble(zero, 1), a, scribble(a, 1), scribble(a, 2), b, scribble(b, 1), scribble(b, 2)}
 	spaces := []transfer.Space{procA, procB}
 	property.Check(t, func(r *rapid.T) {
-		s := open(t, &transfertest.Memory{Lim: transfer.Limits{Features: transfer.InPlace}},
-			transfer.SenderConfig{Features: transfer.InPlace, Compression: "none"})
+		s := open(t, &transfertest.Memory{}, transfer.SenderConfig{Compression: "none"})
 		defer s.Close()
 		draw := func() []byte { return contents[rapid.IntRange(0, len(contents)-1).Draw(r, "content")] }
 		var memory [2 * n][]byte

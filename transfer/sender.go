@@ -131,7 +131,6 @@ func NewSender(ctx context.Context, rw io.ReadWriteCloser, config SenderConfig) 
 		s.fail(err)
 		return nil, err
 	}
-	line.plan.table.inPlace = s.Features()&InPlace != 0
 	s.release = sync.OnceValue(line.plan.table.close)
 	if err := s.receiveCache(rw, line.plan.table); err != nil {
 		rw.Close()
@@ -161,8 +160,7 @@ func (s *Sender) start(line *pipeline, rw io.ReadWriteCloser) {
 	s.all.Go(func() { s.fail(s.out.run(s.ctx, rw)) })
 }
 
-// Features returns the bits of SenderConfig.Features that the target supports. A target from an older release supports
-// none.
+// Features returns the bits of SenderConfig.Features that the target supports.
 func (s *Sender) Features() uint8 { return s.out.targetState().features & s.config.Features }
 
 // Offer sends the pages that the target lacks. Call it only before the final pass. data holds at most MaxRun whole

@@ -9,11 +9,6 @@ import (
 
 const version = 5
 
-// InPlace is the only feature bit that this package interprets. If both ends set it, a changed page overwrites its old
-// slot, unless another address shares that slot. The store then stays as small as the tree and sorted by address. That
-// keeps the final page map short, which matters because it is sent while the tree is frozen.
-const InPlace = 64
-
 // hello is the payload of HELLO.
 type hello struct {
 	Version   int    `json:"version"`

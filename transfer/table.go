@@ -29,8 +29,6 @@ type pageTable struct {
 	dying  []uint32 // released in this round; likewise
 	round  uint32   // the current round, from 1
 	cached cachedSlots
-
-	inPlace bool // an address may overwrite a slot that it alone holds: see InPlace
 }
 
 // slotRow is what is known of one slot.
@@ -132,9 +130,11 @@ func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error
 	return h, nil
 }
 
-// slotFor finds a slot for the new content of the address whose cell is given.
+// slotFor finds a slot for the new content of the address whose cell is given. It overwrites the address's old slot
+// unless another address shares that. The store then stays as small as the tree and sorted by address, which keeps the
+// final page map short: that is sent while the tree is frozen.
 func (t *pageTable) slotFor(cell uint32) (uint32, error) {
-	if own := cell - 1; t.inPlace && cell != unknown && own != 0 && t.rows[own].uses == 1 {
+	if own := cell - 1; cell != unknown && own != 0 && t.rows[own].uses == 1 {
 		t.forget(own)
 		return own, nil
 	}

@@ -9,8 +9,8 @@ import (
 	"drover/internal/testseed/property"
 )
 
-// A slot is written only if no address has used it in the current round. The final pass is one round, so a mapped slot
-// is never overwritten.
+// A slot that was used in the current round is written only by the one address that holds it. The final pass is one round
+// and maps each address once, so a mapped slot is never overwritten.
 func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		const spaces, pages = 2, 8
@@ -29,7 +29,11 @@ func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
 				t.Fatal(err)
 			}
 			slot := h.slot
-			if h.put && used[slot] {
+			holders := 0
+			for _, pages := range held {
+				holders += holdersOf(slot, pages)
+			}
+			if isOwn := held[s][page] == slot && holders == 1; h.put && used[slot] && !isOwn {
 				t.Fatalf("slot %d is written in a round in which it was held", slot)
 			}
 			if before, had := held[s][page]; had != h.had || before != h.base {
@@ -87,4 +91,14 @@ func slotAt(t *pageTable, s Space, addr uint64) (slot uint32, ok bool) {
 	var one [1]uint32
 	n := t.slotsAt(s, addr, one[:])
 	return one[0], n == 1
+}
+
+// holdersOf counts the pages that are in a slot.
+func holdersOf(slot uint32, held map[uint64]uint32) (n int) {
+	for _, s := range held {
+		if s == slot {
+			n++
+		}
+	}
+	return n
 }

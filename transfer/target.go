@@ -27,13 +27,6 @@ type Placer interface {
 	Place(s Space, addr uint64, content []Content) error
 }
 
-// Greeted is a Target that wants to know the source's SenderConfig.Features.
-type Greeted interface {
-	Target
-	// Greeted is called before any data arrives. It may be called again with the same value.
-	Greeted(features uint8) error
-}
-
 // PageWriter takes one space's pages, at ascending addresses.
 type PageWriter interface {
 	// Entry receives a run of at most MaxRun pages, the concatenation of content. The slice is valid only during the
@@ -55,7 +48,7 @@ type Limits struct {
 	Files     int             // 65,536
 	FileBytes uint64          // over all files; 2^40
 	Room      Room            // for the slots; the zero value is memory for all
-	Features  uint8           // bits, all but InPlace defined by the caller (Sender.Features); none
+	Features  uint8           // bits that the caller defines (Sender.Features); none
 }
 
 func (l Limits) filled() Limits {

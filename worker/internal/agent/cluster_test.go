@@ -21,6 +21,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
@@ -313,7 +314,7 @@ func (c *cluster) hold() {
 	spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{"redis-server"}}
 	for _, r := range []migration.Role{migration.Target, migration.Source} {
 		req := workerapi.OpenRequest{
-			Migration: id, Role: r, Epoch: at, Spec: spec, Inventory: workerapi.Inventory{Spec: spec},
+			Migration: id, Role: r, Epoch: at, Spec: spec, Inventory: workerapi.Inventory{Format: protocol.Current, Spec: spec},
 			Source: workerapi.Peer{Host: "alpha", Address: "alpha:7202"}, Target: workerapi.Peer{Host: "beta", Address: "beta:7202"},
 		}
 		sent := pki.Transfer{Migration: id, Epoch: at, Source: "alpha", Target: "beta", Direction: pki.Pages}

@@ -22,7 +22,6 @@ import (
 	"drover/worker/internal/doctor/sets"
 	"drover/worker/internal/doctor/volumes"
 	"drover/worker/internal/network/peers"
-	treeresources "drover/worker/internal/state/resources"
 )
 
 // This file lists the checks in the order in which users see their findings. The order matters, because a refused move
@@ -71,7 +70,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 		return err
 	}
 	descriptors.CheckWatches(tree)
-	in.files.CheckDatabases(ctx, (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name))
+	in.files.CheckDatabases()
 	memory.Measure(tree)
 	memory.CheckReservations(tree)
 	descriptors.CheckTailCommands(tree)

@@ -108,7 +108,6 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"a processor with shorter vectors", func(i *workerapi.Inventory) { i.CPU.VectorBytes = 32 }, func(p *target) { p.machine.CPU.VectorBytes = 16 }, "cpu", "SVE registers of 128 bits", "--mode cold"},
 		{"a processor without", nothing, func(p *target) { p.machine.CPU.Features = []string{"sse2"} }, "cpu", "(Old Xeon) lacks avx2, which", "GLIBC_TUNABLES"},
 		{"too little memory", func(i *workerapi.Inventory) { i.RSS = 600 << 20 }, nil, "memory", "1024 MiB free, 1264 MiB needed", "another target"},
-		{"too little disk", func(i *workerapi.Inventory) { i.Dirty = 2 << 30 }, nil, "disk", "2048 MiB are carried", "shared"},
 		{"no root file system", func(i *workerapi.Inventory) { i.Spec.Rootfs = "/srv/redis" }, nil, "directories", "/srv/redis", "alpha"},
 		{"no shared volume", func(i *workerapi.Inventory) {
 			i.Spec.Volumes = []workload.Volume{{Host: "/srv/data", Inside: "/data", Shared: true}, {Host: "/srv/carried", Inside: "/more"}}

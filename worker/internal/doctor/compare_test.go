@@ -48,8 +48,6 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 		{"not read to the end here", same, func(f *workerapi.File) { f.Digest, f.Unread = "", 4096 }, nil, workerapi.NoGo, workerapi.Unfinished, "not compared to the end", "ask again"},
 		{"unreadable there", func(f *workerapi.File) { f.Digest = "" }, same, nil, workerapi.NoGo, "", "it could not be read, or changed meanwhile, on alpha: " + path, "sha256sum"},
 		{"unreadable here", same, func(f *workerapi.File) { f.Digest = "" }, nil, workerapi.NoGo, "", "it could not be read, or changed meanwhile, here: " + path, "sha256sum"},
-		{"seen by an older release", func(f *workerapi.File) { written(f) }, same, func(i *workerapi.Inventory) { i.Format = 0 },
-			workerapi.NoGo, "", "by size and mode only, because alpha or a coordinator runs an older release of drover: " + path, "sha256sum"},
 
 		{"written on a server that both see", func(f *workerapi.File) { written(f); f.Origin = on("nfs4", "nas:/x", 7, "7@1", "2@9") },
 			func(f *workerapi.File) { f.Size = 5000; f.Origin = on("nfs4", "nas:/x", 7, "7@3", "2@9") }, nil, workerapi.Go, "", "equal", ""},

@@ -30,11 +30,7 @@ const (
 // sendAttached has the target install the workload's start files.
 func (f *fileSender) sendAttached(ctx context.Context) error {
 	a, req := f.s.host.cfg.Attached, f.s.req
-	switch {
-	case a != nil && len(req.Inventory.Attached) == 0 && len(a.Jobs(req.Spec.Name)) > 0:
-		return errs.New(errs.Refused, "the jobs of %s cannot follow it while a coordinator runs an earlier release", req.Spec.Name).
-			WithNext("upgrade the coordinators")
-	case a == nil || len(req.Inventory.Attached) == 0:
+	if a == nil || len(req.Inventory.Attached) == 0 {
 		return nil
 	}
 	err := f.onAttachedChannel(ctx, func(conn io.ReadWriter) (err error) {

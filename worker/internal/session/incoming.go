@@ -14,7 +14,6 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/transfer"
-	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/network/queue"
@@ -45,18 +44,12 @@ type incoming struct {
 	datagrams   *queue.Datagrams    // that wait on the source; nil if there are none
 }
 
-var (
-	_ transfer.Placer  = (*incoming)(nil)
-	_ transfer.Greeted = (*incoming)(nil)
-)
+var _ transfer.Placer = (*incoming)(nil)
 
 // Limits bounds what the source may send: the tree's size as the doctor measured it, plus room to grow.
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
-	features := uint8(takesShared|namesShared|transfer.InPlace) | in.features
-	if in.reservation.Files().Features().Changes {
-		features |= takesChanges | takesTmpfs | tellsFiles
-	}
+	features := commonFeatures | in.features
 	if in.reservation.Files().Wanted() != nil {
 		features |= wantsFiles
 	}
@@ -64,14 +57,6 @@ func (in *incoming) Limits() transfer.Limits {
 		Migration: in.migration, Epoch: in.epoch,
 		Slots: uint32(min(2*pages+1<<18, 1<<31)), Pages: 4*apart + 1<<20, Room: in.room, Features: features,
 	}
-}
-
-// Greeted sets up shared memory now, unless the source is going to list the pieces first.
-func (in *incoming) Greeted(features uint8) error {
-	if features&namesShared == 0 {
-		return in.beginShared(nil)
-	}
-	return nil
 }
 
 // beginShared sets up shared memory. Only the first call has an effect.
@@ -159,21 +144,13 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	switch kind {
 	case kindImage:
 		return in.imageFile(string(meta))
-	case kindCarried:
-		var f files.CarriedFile
-		if err := json.Unmarshal(meta, &f); err != nil {
-			return nil, errs.New(errs.Invalid, "a carried file's description does not parse: %w", err)
-		}
-		return receiving(func(r io.Reader) error { return in.reservation.Files().Receive(in.ctx, f, r) }), nil
 	case kindChanges:
-		if dest := in.reservation.Files(); dest.Features().Changes {
-			return receiving(func(r io.Reader) error {
-				if err := dest.Update(in.ctx, r); err != nil || in.updated == nil {
-					return err
-				}
-				return in.updated()
-			}), nil
-		}
+		return receiving(func(r io.Reader) error {
+			if err := in.reservation.Files().Update(in.ctx, r); err != nil || in.updated == nil {
+				return err
+			}
+			return in.updated()
+		}), nil
 	case kindConnections:
 		return receiving(in.takeForecast), nil
 	case kindShared:

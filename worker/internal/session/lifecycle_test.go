@@ -57,28 +57,24 @@ func TestATreeMovesWholeThoughSharedMemoryIsInTheImages(t *testing.T) {
 	movesWhole(t, p)
 }
 
-func TestFilesGoByWhatHasChangedIfTheTargetTakesThat(t *testing.T) {
+func TestFilesGoByWhatHasChanged(t *testing.T) {
 	for _, way := range []struct {
-		what         string
-		whole, leave bool
-		want         string // of what came: the kinds of passes, or a file
+		what  string
+		leave bool
+		want  string // of what came: the kinds of passes
 	}{
-		{"while CRIU writes, and once more after it", false, true, `^0+12\.$`},
-		{"after the dump, if the memory goes through it", false, false, `^0+1\.$`},
-		{"whole to an older target", true, true, "^written by " + name + "$"},
+		{"while CRIU writes, and once more after it", true, `^0+12\.$`},
+		{"after the dump, if the memory goes through it", false, `^0+1\.$`},
 	} {
 		t.Run(way.what, func(t *testing.T) {
 			p := newPair(t)
 			p.lazy = way.leave
-			if way.whole {
-				p.beta.TakesWholeFiles()
-			}
 			movesWhole(t, p)
 			if got := p.beta.Files(name)["stdout"]; !regexp.MustCompile(way.want).MatchString(got) {
 				t.Errorf("%q came, want %s", got, way.want)
 			}
-			if looked := slices.Contains(p.world.Steps(), "alpha:tmpfs"); looked == way.whole {
-				t.Errorf("what the tree has in memory was looked at to be carried: %t", looked)
+			if !slices.Contains(p.world.Steps(), "alpha:tmpfs") {
+				t.Error("nobody has looked for the tree's tmpfs mounts")
 			}
 		})
 	}

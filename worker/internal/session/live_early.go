@@ -54,9 +54,6 @@ func (e *early) end() {
 // sendFilesEarly sends the file changes. Another pass follows the dump, because CRIU creates links to open files whose
 // names were deleted.
 func (d *finalDump) sendFilesEarly(ctx context.Context, frozen time.Time) error {
-	if _, ok := d.src.files.mirrored(); !ok {
-		return nil
-	}
 	if _, err := d.src.files.send(ctx, mirror.PassOptions{When: mirror.Still, Since: frozen}); err != nil {
 		return errs.Wrap(err, "carry files")
 	}

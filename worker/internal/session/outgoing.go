@@ -17,7 +17,6 @@ import (
 	"drover/internal/linux/image"
 	"drover/transfer"
 	"drover/transfer/link"
-	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/network/queue"
 	"drover/worker/internal/session/sharedmem"
@@ -26,7 +25,6 @@ import (
 // Kinds of files in a page stream.
 const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
-	kindCarried = "carried" // a file of the tree; the metadata is a files.CarriedFile
 	kindChanges = "changes" // what has changed in the tree's files: tree.SourceFiles.Mirror
 	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
@@ -34,20 +32,13 @@ const (
 	kindConnections = "connections" // a forecast: an image.Carried of the running tree
 )
 
-// Feature bits that source and target negotiate. The bit 64 is transfer.InPlace.
+// Feature bits that depend on the move. The others are commonFeatures.
 const (
-	takesChanges = 1  // the target accepts kindChanges
-	takesShared  = 2  // it builds shared memory while the tree runs (transfer.Placer)
-	namesShared  = 4  // the source sends kindShared first
-	takesTmpfs   = 8  // the target accepts tmpfs files as kindChanges instead of in CRIU's images
-	tellsFiles   = 16 // it reports the files that it already has (link.ChannelFiles)
-	wantsFiles   = 32 // it lacks programs or the root, and reports which (link.ChannelFiles)
-
+	wantsFiles       = 32  // the target lacks programs or the root, and reports which (link.ChannelFiles)
 	takesConnections = 128 // it accepts kindConnections, and restores image.CarriedImage
 )
 
-// sourceStatus is sent whenever the source changes its priority, and at the end of the stream. Older targets use only
-// the final one.
+// sourceStatus is sent whenever the source changes its priority, and at the end of the stream.
 type sourceStatus struct {
 	FrozenFor time.Duration  `json:"frozen_for_ns"`        // time since the freeze
 	RanFor    time.Duration  `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
@@ -83,11 +74,16 @@ func (s *source) newOutgoing(ctx, lifetime context.Context) (*outgoing, error) {
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(lifetime, conn, transfer.SenderConfig{
 		Migration: s.req.Migration, Epoch: s.req.Epoch, Compression: s.req.Options.Compression, Limiter: o.limiter, Redial: dial,
-		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles | transfer.InPlace | s.host.cfg.connectionFeatures(),
+		Features: commonFeatures | wantsFiles | s.host.cfg.connectionFeatures(),
 	})
 	if err != nil {
 		o.cut()
 		return nil, errs.New(errs.KindOf(err), "open the page stream to %s: %w", s.req.Target.Host, err)
+	}
+	if err := checkTarget(s.req.Target.Host, o.Features()); err != nil {
+		o.cut()
+		o.Close()
+		return nil, err
 	}
 	return o, nil
 }
@@ -102,7 +98,7 @@ func (o *outgoing) MapHole(s transfer.Space, addr uint64, flags uint32, n uint64
 	return o.Sender.MapHole(s, addr, o.flags(flags), n)
 }
 
-// flags clears PELazy if all pages must be in the images. Targets of every release honour that.
+// flags clears PELazy if all pages must be in the images.
 func (o *outgoing) flags(flags uint32) uint32 {
 	if o.whole {
 		return flags &^ image.PELazy
@@ -111,7 +107,7 @@ func (o *outgoing) flags(flags uint32) uint32 {
 }
 
 func (o *outgoing) offer(s image.Space, addr uint64, data []byte) error {
-	if s.Kind == image.Shmem && o.Features()&takesShared != 0 {
+	if s.Kind == image.Shmem {
 		return o.Place(spaceOf(s), addr, data)
 	}
 	return o.Offer(spaceOf(s), addr, data)
@@ -130,9 +126,6 @@ func (o *outgoing) drop(gone []image.Space) error {
 
 // announceShared sends the list of shared memory pieces.
 func (o *outgoing) announceShared(shared []track.Piece) error {
-	if o.Features()&namesShared == 0 {
-		return nil
-	}
 	pieces := []sharedmem.Piece{}
 	for _, p := range shared[:min(len(shared), sharedmem.MaxPieces)] {
 		pieces = append(pieces, sharedmem.Piece{ID: p.ID, Name: p.Name, Size: p.Size})
@@ -142,16 +135,6 @@ func (o *outgoing) announceShared(shared []track.Piece) error {
 		return err
 	}
 	return o.File(kindShared, meta, 0, strings.NewReader(""))
-}
-
-// carry sends one of the tree's files. No size is declared, because the tree may be writing to it; the final pass
-// resends it if it changed.
-func (o *outgoing) carry(f files.CarriedFile, data io.Reader) error {
-	meta, err := json.Marshal(f)
-	if err != nil {
-		return err
-	}
-	return o.File(kindCarried, meta, -1, data)
 }
 
 // changes sends the file changes that f writes.

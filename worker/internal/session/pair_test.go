@@ -20,6 +20,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/testwait"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
@@ -200,7 +201,7 @@ func (p *pair) request(r migration.Role) workerapi.OpenRequest {
 	req := workerapi.OpenRequest{
 		Migration: p.id, Role: r, Epoch: at, Boot: p.boot, Spec: spec,
 		Source: workerapi.Peer{Host: "alpha", Address: "alpha:7202"}, Target: workerapi.Peer{Host: "beta", Address: "beta:7202"},
-		Inventory: workerapi.Inventory{Workload: name, Spec: spec, RSS: 1 << 20, Engine: engine.Features{LazyPages: p.lazy}}, Options: p.opts,
+		Inventory: workerapi.Inventory{Format: protocol.Current, Workload: name, Spec: spec, RSS: 1 << 20, Engine: engine.Features{LazyPages: p.lazy}}, Options: p.opts,
 	}
 	if p.attached != nil {
 		req.Inventory.Attached = []byte("{}")

@@ -37,20 +37,12 @@ func (f *fileSender) dial(ctx context.Context) (net.Conn, error) {
 	return f.s.host.cfg.Dial(ctx, link.ChannelFiles, f.s.req.Target, transferOf(f.s.req), f.s.req.Permit)
 }
 
-// mirrored returns the tree's files, and whether both hosts can copy just their changed parts. Older targets get changed
-// files whole.
-func (f *fileSender) mirrored() (tree.SourceFiles, bool) {
-	m := f.tree.Files()
-	return m, m.Features().Changes && f.out.Features()&takesChanges != 0
-}
-
 // leastDigests is the memory that a file pass may always use for digests. It covers 2 GiB of files.
 const leastDigests = 8 << 20
 
 // ask starts asking which of the tree's files the target already has. It runs while the memory is being sent.
 func (f *fileSender) ask(ctx context.Context) {
-	asker, ok := f.mirrored()
-	if !ok || !asker.Features().Reuse || f.s.req.DryRun || f.out.Features()&tellsFiles == 0 {
+	if f.s.req.DryRun {
 		return
 	}
 	f.asked = make(chan struct{})
@@ -63,7 +55,7 @@ func (f *fileSender) ask(ctx context.Context) {
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		has, err := asker.Ask(ctx, f.reserveDigests, conn)
+		has, err := f.tree.Files().Ask(ctx, f.reserveDigests, conn)
 		f.s.host.memory.Repay(f.s.req.Migration)
 		if err != nil {
 			f.s.log.Warn("the target has not said which files it has", "error", err)
@@ -92,12 +84,9 @@ func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover
 			return cutover.Files{}, err
 		}
 	}
-	m, ok := f.mirrored()
-	if !ok {
-		return cutover.Files{}, f.tree.Files().Carry(ctx, f.out.carry)
-	}
+	m := f.tree.Files()
 	if pass.When == mirror.Running {
-		if _, err := f.tmpfs(m); err != nil {
+		if _, err := m.Tmpfs(); err != nil {
 			return cutover.Files{}, err
 		}
 	}
@@ -136,21 +125,9 @@ func (f *fileSender) sendLast(ctx context.Context, when mirror.When, since time.
 	return f.sendChangedStartFiles(ctx)
 }
 
-// tmpfs calls m.Tmpfs if the target accepts tmpfs files.
-func (f *fileSender) tmpfs(m tree.SourceFiles) (changed bool, err error) {
-	if f.out.Features()&takesTmpfs == 0 {
-		return false, nil
-	}
-	return m.Tmpfs()
-}
-
 // sameTmpfs fails the dump if the frozen tree's tmpfs mounts differ from those in the dump's options.
 func (f *fileSender) sameTmpfs() error {
-	m, ok := f.mirrored()
-	if !ok {
-		return nil
-	}
-	changed, err := f.tmpfs(m)
+	changed, err := f.tree.Files().Tmpfs()
 	if err == nil && changed {
 		err = errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
 			WithNext("try again")

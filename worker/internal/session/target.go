@@ -103,6 +103,9 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 
 // reserve reserves what the tree will need.
 func (t *target) reserve(ctx context.Context) (err error) {
+	if err := checkSource(t.req); err != nil {
+		return err
+	}
 	if err := t.strategy.prepare(); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func (t *target) servePages(ctx context.Context, conn net.Conn) error {
 
 // tellFiles tells the source which files are here already, until the copy is complete or given up.
 func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
-	if t.reservation == nil || !t.reservation.Files().Features().Reuse || t.state().Step != workerapi.StepOpen {
+	if t.reservation == nil || t.state().Step != workerapi.StepOpen {
 		return errs.New(errs.Conflict, "migration %s takes no files", t.req.Migration)
 	}
 	ctx, cancel := context.WithCancel(ctx)

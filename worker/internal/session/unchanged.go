@@ -65,7 +65,7 @@ func (s *session) mayHaveWritten() bool {
 }
 
 // setFilesAside keeps a rollback from removing files that the tree may have written. Only a person's decision, or a leader
-// before format 10, leads to such a rollback.
+// of protocol.Previous, leads to such a rollback.
 func (t *target) setFilesAside(ctx context.Context) error {
 	if !t.mayHaveWritten() {
 		return nil

@@ -21,8 +21,7 @@ const (
 
 // supply adds the programs and the root that the target lacks to the rounds.
 func (f *fileSender) supply(ctx context.Context) error {
-	supplier := f.tree.Files()
-	if !supplier.Features().Supply || f.out.Features()&wantsFiles == 0 {
+	if f.out.Features()&wantsFiles == 0 {
 		return nil
 	}
 	w, err := f.wanted(ctx)
@@ -42,7 +41,7 @@ func (f *fileSender) supply(ctx context.Context) error {
 	case len(w.Programs) > 0:
 		f.s.publish(fmt.Sprintf("sending %d of the service's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
-	return supplier.Supply(ctx, w)
+	return f.tree.Files().Supply(ctx, w)
 }
 
 // wanted asks the target what it wants.

@@ -9,7 +9,6 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files"
 	"drover/worker/internal/network/queue"
 )
 
@@ -82,7 +81,6 @@ type Filling struct {
 
 // TargetFiles receives what SourceFiles sends.
 type TargetFiles interface {
-	Features() FileFeatures
 	// Wanted returns what the source must Supply, or nil if this host's files suffice.
 	Wanted() *workerapi.Wanted
 	// Tell answers SourceFiles.Ask.
@@ -91,8 +89,6 @@ type TargetFiles interface {
 	Update(ctx context.Context, in io.Reader) error
 	// InMemory returns the bytes of memory that the received tmpfs files use.
 	InMemory() int64
-	// Receive writes one carried file. The path never leaves its volume.
-	Receive(ctx context.Context, f files.CarriedFile, data io.Reader) error
 	// Sync flushes the received files to disk.
 	Sync(ctx context.Context) error
 }

@@ -10,7 +10,6 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network/inflight"
@@ -64,9 +63,8 @@ type SourceProcess interface {
 	Memory() (Memory, error)
 }
 
-// SourceFiles sends the files of a SourceTree. A migration uses either Mirror or Carry throughout.
+// SourceFiles sends the files of a SourceTree.
 type SourceFiles interface {
-	Features() FileFeatures
 	// AddFound sets the tree's discovered volumes (workload.Spec.Found) to dirs, until Return. Call it before any file
 	// is sent. It fails with errs.Conflict if dirs omits one that arrived here with the tree. Idempotent.
 	AddFound(ctx context.Context, dirs []string) error
@@ -82,16 +80,12 @@ type SourceFiles interface {
 	// reserve grants memory for their digests. Ask returns the bytes that the target has; after an error none of them is
 	// used.
 	Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (bytes int64, err error)
-	// Mirror writes to out the changes that bring the target's copy of the files up to date, and flushes shared volumes
-	// like Carry. After an error the state of the copy is undefined.
+	// Mirror writes to out the changes that bring the target's copy of the files up to date. It also flushes shared
+	// volumes, so that every host sees what was written to them. After an error the state of the copy is undefined.
 	Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (mirror.Found, error)
 	// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
 	// Mirror sends their files too, and Options excludes them from the dump.
 	Tmpfs() (changed bool, err error)
-	// Carry calls f for each file in the private volumes and the output directory (volume -1) that changed since this
-	// migration's last call. Paths are relative to the volume. It also flushes shared volumes, so that every host sees
-	// what was written to them.
-	Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error
 }
 
 // SentStartFiles are the start files that the target has got while the tree was running.

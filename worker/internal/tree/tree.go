@@ -53,16 +53,8 @@ type Part struct {
 	Pid       int  // target: the restored tree's root, or 0
 }
 
-// These errors come from a Host that lacks a feature, such as a model or an adapter for a released interface.
+// These errors come from a Host that lacks a feature, such as a model.
 var (
 	ErrNotCold         = errs.New(errs.Refused, "this worker cannot move services cold")
 	ErrNoCommonVolumes = errs.New(errs.Refused, "this host cannot move a volume that services have in common")
 )
-
-// FileFeatures says what one side of a move can do besides copying whole files. A session does not call the methods of a
-// feature that is missing.
-type FileFeatures struct {
-	Changes bool // copy only the changed parts of files: Mirror and Tmpfs on the source, Update on the target
-	Reuse   bool // start from earlier versions that the target has: Ask on the source, Tell on the target
-	Supply  bool // source only: send programs and the root file system, with Supply
-}

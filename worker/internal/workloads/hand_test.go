@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"time"
@@ -22,7 +21,7 @@ import (
 	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -81,11 +80,6 @@ const (
 	movedImages = "/var/tmp/moved/images"
 	movedFiles  = "/var/tmp/moved/files"
 )
-
-type movedFile struct {
-	File files.CarriedFile
-	Data []byte
-}
 
 // byHand is a worker that does one step and goes away, without a good-bye to its keepers.
 func byHand(args []string) int {
@@ -346,17 +340,17 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	var moved []movedFile
-	carry := func() error {
-		return l.Files().Carry(ctx, func(f files.CarriedFile, r io.Reader) error {
-			b, err := io.ReadAll(r)
-			moved = append(moved, movedFile{f, b})
-			return err
-		})
-	}
-	if err := carry(); err != nil {
+	var moved [][]byte // the passes
+	carry := func(pass mirror.PassOptions) error {
+		var out bytes.Buffer
+		_, err := l.Files().Mirror(ctx, pass, &out)
+		moved = append(moved, out.Bytes())
 		return err
 	}
+	if err := carry(mirror.PassOptions{When: mirror.Running}); err != nil {
+		return err
+	}
+	running := time.Now()
 	if err := errors.Join(os.RemoveAll(movedImages), os.MkdirAll(movedImages, 0o700)); err != nil {
 		return err
 	}
@@ -375,7 +369,7 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.Process().Freeze(ctx), l.Network().Fence(ctx), carry()); err != nil {
+	if err := errors.Join(l.Process().Freeze(ctx), l.Network().Fence(ctx), carry(mirror.PassOptions{When: mirror.Still, Last: true, Since: running})); err != nil {
 		return err
 	}
 	var b bytes.Buffer
@@ -410,7 +404,7 @@ func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	var moved []movedFile
+	var moved [][]byte
 	b, err := os.ReadFile(movedFiles)
 	if err == nil {
 		err = gob.NewDecoder(bytes.NewReader(b)).Decode(&moved)
@@ -418,8 +412,8 @@ func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, m := range moved {
-		if err := shell.Files().Receive(ctx, m.File, bytes.NewReader(m.Data)); err != nil {
+	for _, pass := range moved {
+		if err := shell.Files().Update(ctx, bytes.NewReader(pass)); err != nil {
 			return 0, err
 		}
 	}

@@ -80,10 +80,10 @@ func (f *Findings) Warn(check, fix, format string, args ...any) {
 	})
 }
 
-// PrepareOr returns the advice for something that a target lacks: drover prepare, or what to do by hand. A source of an
-// older release cannot say what a workload needs, and a tree with a root of its own needs nothing of the host's.
+// PrepareOr returns the advice for something that a target lacks: drover prepare, or what to do by hand. A tree with
+// a root of its own needs nothing of the host's.
 func (f *Findings) PrepareOr(inv workerapi.Inventory, byHand string) string {
-	if inv.Format < 9 || inv.Spec.Traits().OwnRoot {
+	if inv.Spec.Traits().OwnRoot {
 		return byHand
 	}
 	return fmt.Sprintf("run `drover prepare %s`, or %s", f.Host, byHand)

@@ -107,8 +107,6 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 		return comparison{differs: fmt.Sprintf("has %d bytes here, %d on the source", have.Size, want.Size)}
 	case want.Size == 0 || want.BuildID != "" && !want.Append:
 		return comparison{} // a write to an empty file changes its size, and the restore would find that
-	case inv.Format == 0:
-		return comparison{uncompared: inv.Host + " or a coordinator runs an older release of drover"}
 	case want.Append && !want.Grows && volume.Shared && base.IsDistributed(want.Origin) && base.IsDistributed(have.Origin):
 		return comparison{} // inode numbers do not tell, and the operator has marked the volume as the same on both hosts
 	case want.Append && !want.Grows:

@@ -102,7 +102,7 @@ func (src *Source) isCopy(path string, st unix.Stat_t) bool {
 }
 
 // CheckPrograms reports the programs that are copied to any target. It returns the ghost limit for when CRIU must
-// save them instead: in a checkpoint, or for an older target.
+// save them instead, in a checkpoint.
 func (src *Source) CheckPrograms(f *base.Findings) (ghostLimit uint32) {
 	if src.copiesStuck {
 		f.Refuse("files", "start it anew, with this host's programs", "it has programs of another host, and several mount namespaces")
@@ -151,9 +151,6 @@ func (dst *Target) hasSpaceFor(f *base.Findings, what string, bytes int64) bool 
 func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	if inv.Spec.Traits().Sandboxed || !isProgram(want) {
 		return ""
-	}
-	if inv.Format < 6 {
-		return ", or upgrade drover on " + inv.Host + ", so that programs come along"
 	}
 	return ", or start the service with `drover run NAME -- COMMAND`: programs do not come along with a service that has made mounts of its own"
 }

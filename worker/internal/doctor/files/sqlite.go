@@ -1,13 +1,11 @@
 package files
 
 import (
-	"context"
 	"slices"
 
 	"drover/internal/linux/filelock"
 	"drover/internal/linux/sqlite"
 	"drover/worker/internal/doctor/base"
-	"drover/worker/internal/keeper"
 )
 
 // isSQLite reports whether the file at link, which has the given size, is an SQLite database.
@@ -31,34 +29,27 @@ type database struct {
 	known      bool // the program's SQLite is recent enough for a restore to update the inode numbers in its memory
 }
 
-// renumberingFormat is the first format version in which the keeper, a tree's parent process, updates the inode numbers
-// that SQLite remembers.
-const renumberingFormat = 9
-
 // CheckDatabases refuses the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not
 // work within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
-func (src *Source) CheckDatabases(ctx context.Context, k *keeper.Client) {
+func (src *Source) CheckDatabases() {
 	all := src.databases
 	if len(all) == 0 {
 		return
 	}
 	f := &src.tree.Findings
-	cause := "Its keeper is of an older release"
-	if format, err := k.Format(ctx); err != nil || format >= renumberingFormat { // a move starts a keeper that is missing
-		cause = "Its SQLite seems older than 3.31"
-		if all = slices.DeleteFunc(slices.Clone(all), func(d database) bool { return d.known }); len(all) == 0 {
-			var paths []string
-			for _, group := range base.ByWhat(ownersOf(src.databases)) {
-				paths = append(paths, group[0].What)
-			}
-			f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", base.Some(paths))
-			return
+	all = slices.DeleteFunc(slices.Clone(all), func(d database) bool { return d.known })
+	if len(all) == 0 {
+		var paths []string
+		for _, group := range base.ByWhat(ownersOf(src.databases)) {
+			paths = append(paths, group[0].What)
 		}
+		f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", base.Some(paths))
+		return
 	}
 	for _, group := range base.ByWhat(ownersOf(all)) {
 		f.Undecided("sqlite", "sqlite:"+group[0].What, "move it while it has the database closed, or with --mode cold",
-			"%s has a database of SQLite open: %s. %s, so it will not learn of its new inode. An old and a new connection then do not see each other's locks and may damage the database. Without WAL mode, an old connection can no longer write",
-			base.Who(group), group[0].What, cause)
+			"%s has a database of SQLite open: %s. Its SQLite seems older than 3.31, so it will not learn of its new inode. An old and a new connection then do not see each other's locks and may damage the database. Without WAL mode, an old connection can no longer write",
+			base.Who(group), group[0].What)
 	}
 }
 

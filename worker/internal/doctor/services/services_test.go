@@ -51,7 +51,7 @@ func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 		{true, source[:1], workerapi.NoGo, "lacks NoNewPrivileges="},
 		{false, nil, workerapi.NoGo, "less confined"},
 	} {
-		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Format: 6, Hardening: source}
+		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Hardening: source}
 		inv.Options.Seated = c.placeholder
 		f := &base.Findings{Host: "beta"}
 		dst := Target{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")}}
@@ -139,7 +139,7 @@ func decisions(list []workerapi.Finding) (all []string) {
 
 func TestConfinementThatComesWithADropInIsNotLacking(t *testing.T) {
 	const dropIns = "/etc/systemd/system/web.service.d"
-	inv := workerapi.Inventory{Unit: "web.service", Format: 10, Hardening: []string{"SystemCallFilter="}}
+	inv := workerapi.Inventory{Unit: "web.service", Hardening: []string{"SystemCallFilter="}}
 	inv.UnitOutline.SetBy = setBy(inv.Hardening, []container.UnitFile{
 		{Path: dropIns + "/a.conf", Content: []byte("[Service]\nSystemCallFilter = ~@mount\n")},
 		{Path: "/etc/default/web", Content: []byte("#SystemCallFilter=\n")},

@@ -32,23 +32,17 @@ func diskOf(path string) disk {
 
 // checkDisks checks for free space on each file system that will hold volumes.
 func checkDisks(f *base.Findings, inv workerapi.Inventory, all []volumeFacts) {
-	needs, names, free := map[uint64]int64{}, map[uint64][]string{}, int64(0)
+	needs, names := map[uint64]int64{}, map[uint64][]string{}
 	var disks []disk
 	for _, v := range all {
 		if names[v.disk.device] == nil {
 			disks = append(disks, v.disk)
-			free += v.disk.free
 		}
 		names[v.disk.device] = append(names[v.disk.device], v.dir)
 		needs[v.disk.device] += inv.Weights[v.dir]
 	}
 	const fix = "free some, or make the volumes shared"
 	fits := true
-	if inv.Weights == nil { // an older source sends only the sum
-		if fits = inv.Dirty == 0 || free >= inv.Dirty+base.DiskReserve; !fits {
-			f.Refuse("disk", fix, "%d MiB free, %d MiB are carried in volumes", free/base.Mebibyte, inv.Dirty/base.Mebibyte)
-		}
-	}
 	for _, d := range disks {
 		if need := needs[d.device]; need > 0 && d.free < need+base.DiskReserve {
 			fits = false

@@ -70,12 +70,10 @@ func TestEachDiskIsAskedForWhatWillLieOnIt(t *testing.T) {
 		all     []volumeFacts
 		no      string // what is said, "" if it fits
 	}{
-		"nothing":                        {nil, 0, []volumeFacts{on("/a", small)}, ""},
-		"a disk for each":                {map[string]int64{"/a": 100 * mib, "/b": 1900 * mib}, 2000 * mib, []volumeFacts{on("/a", small), on("/b", large)}, ""},
-		"one that is too small":          {map[string]int64{"/a": 150 * mib, "/b": 100 * mib}, 250 * mib, []volumeFacts{on("/a", small), on("/b", large)}, "200 MiB free for /a, 150 MiB are carried there"},
-		"two volumes on one":             {map[string]int64{"/a": 100 * mib, "/b": 100 * mib}, 200 * mib, []volumeFacts{on("/a", small), on("/b", small)}, "200 MiB free for /a"},
-		"from an older release":          {nil, 500 * mib, []volumeFacts{on("/a", small), on("/b", large)}, ""},
-		"too much of an older release's": {nil, 3000 * mib, []volumeFacts{on("/a", small), on("/b", large), on("/c", large)}, "2200 MiB free, 3000 MiB are carried"},
+		"nothing":               {nil, 0, []volumeFacts{on("/a", small)}, ""},
+		"a disk for each":       {map[string]int64{"/a": 100 * mib, "/b": 1900 * mib}, 2000 * mib, []volumeFacts{on("/a", small), on("/b", large)}, ""},
+		"one that is too small": {map[string]int64{"/a": 150 * mib, "/b": 100 * mib}, 250 * mib, []volumeFacts{on("/a", small), on("/b", large)}, "200 MiB free for /a, 150 MiB are carried there"},
+		"two volumes on one":    {map[string]int64{"/a": 100 * mib, "/b": 100 * mib}, 200 * mib, []volumeFacts{on("/a", small), on("/b", small)}, "200 MiB free for /a"},
 	} {
 		f := &base.Findings{Host: "beta"}
 		checkDisks(f, workerapi.Inventory{Weights: c.weights, Dirty: c.sum}, c.all)

@@ -24,7 +24,7 @@ const maxPath = 4095
 type Copy struct {
 	Number int
 	About  string // Volume.About
-	New    bool   // this is its first pass; older sources never set it
+	New    bool   // this is its first pass
 }
 
 // Apply applies the output of a pass. open opens a volume, which Apply closes. No path or link can lead out of a volume

@@ -18,7 +18,7 @@ const (
 	leastKnown = 256 << 10
 	// mostKnown bounds how many files Ask asks about.
 	mostKnown = 10_000
-	// mostOfAll replaces mostKnown for a Root, which is never sent to older releases.
+	// mostOfAll replaces mostKnown for a Root.
 	mostOfAll = 200_000
 )
 

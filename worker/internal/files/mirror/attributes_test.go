@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"drover/internal/errs"
+	"drover/internal/linux/thread"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -20,5 +23,37 @@ func TestTheModeOfAFileIsNotSetThroughALink(t *testing.T) {
 	}
 	if info, err := os.Stat(outside); err != nil || info.Mode() != 0o600 {
 		t.Errorf("the link's target is now %v, %v", info, err)
+	}
+}
+
+// Without CAP_FSETID the kernel leaves the bit out and says nothing.
+func TestASetGroupIDBitIsKeptOrRefused(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "tool")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	set := func() error {
+		a := &Attributes{Mode: unix.S_IFREG | unix.S_ISGID | 0o750, GID: 4}
+		return a.setOn(spot{int(dir.Fd()), "tool"})
+	}
+	if err := set(); err != nil {
+		t.Error(err)
+	}
+	dropFSETID := func() error {
+		head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		var data [2]unix.CapUserData
+		if err := unix.Capget(&head, &data[0]); err != nil {
+			return err
+		}
+		data[0].Effective &^= 1 << unix.CAP_FSETID
+		return unix.Capset(&head, &data[0])
+	}
+	if err := thread.Doomed(dropFSETID, set); errs.NextOf(err) != "give the worker CAP_FSETID" {
+		t.Errorf("without the capability: %v", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/tree"
@@ -28,7 +26,6 @@ type Host struct {
 	world *World
 	name  string
 	dir   string // of images
-	whole bool   // see TakesWholeFiles
 
 	mu     sync.Mutex
 	places map[string]*place
@@ -54,9 +51,6 @@ type place struct {
 func (w *World) Host(name, dir string) *Host {
 	return &Host{world: w, name: name, dir: dir, places: map[string]*place{}}
 }
-
-// TakesWholeFiles makes the host behave like an older release, which accepts only whole files.
-func (h *Host) TakesWholeFiles() { h.whole = true }
 
 // Run starts a workload with a few pages of memory.
 func (h *Host) Run(workload string, epoch migration.Epoch) *Copy {
@@ -351,14 +345,6 @@ func (l sourceTree) Unfence(context.Context) error {
 	return nil
 }
 
-func (l sourceTree) Carry(_ context.Context, f func(files.CarriedFile, io.Reader) error) error {
-	if err := l.step("carry"); err != nil {
-		return err
-	}
-	data := "written by " + l.name
-	return f(files.CarriedFile{Volume: -1, Path: "stdout", Size: int64(len(data))}, strings.NewReader(data))
-}
-
 // Mirror implements tree.SourceFiles. It writes pass.When as a number, followed by a dot in the last pass.
 func (l sourceTree) Mirror(_ context.Context, pass mirror.PassOptions, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
@@ -427,17 +413,6 @@ func (s reservation) Options() engine.Options    { return engine.Options{} }
 func (s reservation) Hold() engine.Hold          { return s.hold() }
 func (s reservation) Inherit() map[string]string { return nil }
 func (s reservation) Images() string             { return filepath.Join(s.host.dir, "images-"+s.name) }
-
-func (s reservation) Receive(_ context.Context, f files.CarriedFile, data io.Reader) error {
-	if err := s.step("receive"); err != nil {
-		return err
-	}
-	b, err := io.ReadAll(data)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.files[f.Path] = string(b)
-	return err
-}
 
 func (s reservation) Sync(context.Context) error { return s.step("sync") }
 

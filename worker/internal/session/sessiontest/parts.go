@@ -24,9 +24,6 @@ func (s reservation) Process() tree.TargetProcess { return s }
 func (s reservation) Filler() tree.Filler         { return s }
 func (s reservation) Files() tree.TargetFiles     { return s }
 
-func (sourceTree) Features() tree.FileFeatures    { return tree.FileFeatures{Changes: true} }
-func (s reservation) Features() tree.FileFeatures { return tree.FileFeatures{Changes: !s.host.whole} }
-
 // The rest of this file is what the model leaves out: cold moves, containers, connections, volumes and programs.
 
 // AcquireCold implements tree.Host.
@@ -60,7 +57,7 @@ func (sourceTree) ShareVolumes(context.Context, *volumes.Common) error {
 }
 
 func (sourceTree) Ask(context.Context, func(int64) int64, io.ReadWriter) (int64, error) {
-	return 0, errors.ErrUnsupported
+	return 0, nil
 }
 
 func (reservation) Container() tree.TargetContainer           { return nil }
@@ -68,4 +65,4 @@ func (reservation) Program() tree.TargetProgram               { return nil }
 func (reservation) NetNS() string                             { return "" }
 func (reservation) ExpectDatagrams(queue.Datagrams)           {}
 func (reservation) Wanted() *workerapi.Wanted                 { return nil }
-func (reservation) Tell(context.Context, io.ReadWriter) error { return errors.ErrUnsupported }
+func (reservation) Tell(context.Context, io.ReadWriter) error { return nil }

@@ -23,7 +23,7 @@
 // that prevents mapping it.
 //
 // A segment in the host's IPC namespace is not made ahead, because it would outlast a worker that dies. Segments are
-// also copied if their key or size has changed since the announcement, if the source runs an older release, or if the
+// also copied if their key or size has changed since the announcement, or if the
 // tree is restored into a sandbox or a new pid namespace. Unattached segments are skipped in the rounds, because
 // programs such as PostgreSQL notice an extra attachment.
 //

@@ -56,7 +56,7 @@ type likeness struct {
 type Piece struct {
 	ID   uint64 `json:"id"`             // of its Space
 	Name string `json:"name"`           // its memfd name
-	Size int64  `json:"size,omitempty"` // in bytes; older sources send none
+	Size int64  `json:"size,omitempty"` // in bytes
 }
 
 // New returns the Memory of a tree. Up to ahead bytes may be placed before the tree is frozen.

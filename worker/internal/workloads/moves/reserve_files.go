@@ -13,13 +13,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/state/records"
-	"drover/worker/internal/tree"
 )
-
-// Features implements tree.TargetFiles.
-func (*reservation) Features() tree.FileFeatures {
-	return tree.FileFeatures{Changes: true, Reuse: true}
-}
 
 // Wanted implements tree.TargetFiles.
 func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }

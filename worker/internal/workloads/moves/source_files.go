@@ -17,7 +17,6 @@ import (
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/resources"
-	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -25,7 +24,6 @@ import (
 type outgoing struct {
 	id     migration.ID
 	sender *files.Sender
-	whole  files.WholeSender
 	// What the target wants, besides the tree's files:
 	programs *programs.Prepared
 	root     *os.File // a root that is not the tree's own; nil if none is carried
@@ -80,11 +78,6 @@ func (src *sourceTree) list() (files.List, error) {
 	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), wanted.Check())
 }
 
-// Features implements tree.SourceFiles.
-func (*sourceTree) Features() tree.FileFeatures {
-	return tree.FileFeatures{Changes: true, Reuse: true, Supply: true}
-}
-
 // Mirror implements tree.SourceFiles.
 func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := src.list()
@@ -113,15 +106,6 @@ func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, 
 		return 0, err
 	}
 	return src.outgoing().sender.Ask(ctx, list, reserve, conn)
-}
-
-// Carry implements tree.SourceFiles.
-func (src *sourceTree) Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error {
-	list, err := src.list()
-	if err != nil {
-		return errs.New(errs.KindOf(err), "carry the files of service %s: %w", src.e.Name, err)
-	}
-	return src.outgoing().whole.Pass(ctx, src.e.Name, list, src.writers, f)
 }
 
 // Supply implements tree.SourceFiles.
