@@ -1,5 +1,6 @@
 // Command keep generates the test data in testenv/release/kept. It runs small clusters of one release on test hosts, and
-// archives their stored state. Without names it runs all clusters. The one with pods needs micromamba.
+// archives their stored state. Without names it runs all clusters. The one with pods needs micromamba. After life or
+// rebuild, run steps too.
 //
 //	go run ./testenv/release/keep COMMIT [CLUSTER...]
 package main
@@ -111,6 +112,7 @@ func (k *keeper) clusters(ctx context.Context, names []string) error {
 		{"extras", k.sinceFourth(k.clusterOfExtras)},
 		{"commands", k.sinceFourth(k.clusterOfCommands)},
 		{"pod", k.sinceThird(k.pod)},
+		{"steps", k.steps},
 	}
 	var known []string
 	for _, c := range all {

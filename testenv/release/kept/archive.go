@@ -30,6 +30,16 @@ type sparse struct {
 
 type extent struct{ At, Bytes int64 }
 
+// UnpackFile extracts an archive into dir.
+func UnpackFile(archive, dir string) error {
+	f, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return unpack(f, dir)
+}
+
 func unpack(archive io.Reader, dir string) error {
 	z, err := zstd.NewReader(archive, zstd.WithDecoderConcurrency(1))
 	if err != nil {

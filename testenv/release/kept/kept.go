@@ -3,7 +3,9 @@
 package kept
 
 import (
+	"crypto/sha256"
 	"embed"
+	"encoding/hex"
 	"encoding/json"
 	"os"
 	"path"
@@ -28,6 +30,7 @@ var since = map[string]string{
 	"found": "0.2.0", "points": "0.2.0", "plain-points": "0.2.0", "notify": "0.2.0",
 	"service": "0.2.0", "rebuilt": "0.2.0", "replaced": "0.2.0",
 	"history": "0.3.0", "cold": "0.3.0", "backup": "0.3.0", "checkpoints": "0.3.0", "set": "0.3.0", "pod": "0.3.0",
+	"extras": "0.4.0", "hidden": "0.4.0", "claim": "0.4.0", "lists": "0.4.0", "commands": "0.4.0",
 }
 
 // Each runs test once per release, with the named archive unpacked in a new directory. It leaves out the releases that
@@ -43,6 +46,18 @@ func Each(t *testing.T, name string, test func(t *testing.T, dir string)) {
 func Beside(t *testing.T, name string) (dir string) {
 	t.Helper()
 	return Unpack(t, path.Base(t.Name()), name)
+}
+
+// Step stands for the record after an entry of its log.
+type Step struct {
+	Index  uint64
+	SHA256 string // the beginning
+}
+
+// StepOf returns the Step of a record, as testenv/release/contents prints it.
+func StepOf(index uint64, record []byte) Step {
+	sum := sha256.Sum256(record)
+	return Step{index, hex.EncodeToString(sum[:8])}
 }
 
 // numbered returns the index of a release in release.Commits, or -1.

@@ -33,7 +33,7 @@ var probes = map[string]probe{
 	"journal":                  {"source found cold", worker + "journal", journalVersion, false},
 	"workload records":         {"source target", worker + "workloads/*/record.json", field("format"), true},
 	"set-aside list":           {"target", worker + "set-aside.json", unnumbered, false},
-	"checkpoint":               {"checkpoint checkpoints", "var/tmp/checkpoint/drover-manifest.json " + images + "drover-manifest.json", field("format"), false},
+	"checkpoint":               {"checkpoint checkpoints extras", "var/tmp/checkpoint/drover-manifest.json " + images + "drover-manifest.json", field("format"), false},
 	"restore point":            {"points plain-points history", worker + "points/*/*/point.json", field("format"), false},
 	"restore point log":        {"points plain-points", worker + "points/*/changes-*.json", field("format"), true},
 	"state of `drover notify`": {"notify", "var/tmp/notify.json", field("drover_notify"), false},
@@ -58,12 +58,26 @@ var probes = map[string]probe{
 	"notes on restore points":                {"history", aged + "notes.json", field("format"), false},
 	"notes on off-site copies and evictions": {"history", aged + "history.json", unnumbered, false},
 	"wrapped key of a restore point":         {"history", aged + "*/key.age", unnumbered, false},
-	"times of the last points of epochs":     {"history", aged + "last.json", unnumbered, false},
+	"times of the last points of epochs":     {"history", aged + "last.json", lastVersion, false},
 	"backup of the record":                   {"backup", "var/tmp/home.backup", unnumbered, false},
+
+	"start files and jobs":                               {"extras", worker + "workloads/*/attached.json", unnumbered, false},
+	"the count of soft reboots":                          {"extras", "run/drover/boot.json", unnumbered, false},
+	"a service's lease":                                  {"extras", "run/drover/leases/*.json", leaseVersion, false},
+	"POSIX message queues; creators of System V objects": {"extras", images + "drover-queues.img " + images + "drover-creators.img", unnumbered, false},
+	"owners and modes of terminals":                      {"extras", images + "drover-terminals.img", unnumbered, false},
+	"open databases of SQLite":                           {"extras", images + "drover-sqlite.img", unnumbered, false},
+	"system calls that a freeze has interrupted":         {"extras", images + "drover-waits.img", field("version"), false},
+	"a project's ended containers and image names":       {"extras", images + "drover-manifest.json", ifItHas(`"project_rest"`), false},
+
+	"connections and epoll files that were hidden from CRIU": {"hidden", "run/drover/images/*/drover-carried.img", unnumbered, false},
+	"threads and forks that were hidden from CRIU":           {"hidden", "run/drover/images/*/drover-clones.img", unnumbered, false},
+	"a claim that moves": {"claim", "claims.json", ifItHas(`"drover.dev/claim"`), false},
 }
 
-// unstored are the rows of protocols, which testenv/e2e/upgrade tests.
-var unstored = []string{"keeper protocol", "page stream"}
+// unkept are the rows of protocols, which testenv/e2e/upgrade tests, and that of an image which the test hosts of
+// testenv/release/keep cannot write, because they are x86-64.
+var unkept = []string{"keeper protocol", "page stream", "registers that CRIU loses on arm64"}
 
 func unnumbered(*testing.T, string) int { return 1 }
 
@@ -90,6 +104,12 @@ func journalVersion(t *testing.T, file string) int {
 	return max(1, 2*ifItHas(`"found"`)(t, file), 3*ifItHas(`"step":"serve"`)(t, file))
 }
 
+// lastVersion tells version 2 by its keys, which have the start of a tree after the epoch.
+func lastVersion(t *testing.T, file string) int { return 1 + ifItHas("/")(t, file) }
+
+// leaseVersion tells version 3 by its guarantors. The fields of version 2 appear only on older kernels, or for a moment.
+func leaseVersion(t *testing.T, file string) int { return 2 + ifItHas(`"fallback"`)(t, file) }
+
 // written returns the versions that a release writes of each kind of data, according to docs/compatibility.md: those
 // that came with the newest release up to it.
 func written(t *testing.T, at int) map[string][]int {
@@ -106,7 +126,7 @@ func written(t *testing.T, at int) map[string][]int {
 			data = name
 		}
 		number := strings.TrimSpace(cells[4])
-		if number == "no release" || number >= releases.Current || slices.Contains(unstored, data) {
+		if number == "no release" || number >= releases.Current || slices.Contains(unkept, data) {
 			continue
 		}
 		came := numbered(number)

@@ -66,6 +66,20 @@ func TestEveryKindOfCheckpointOfEveryReleaseOpensWhole(t *testing.T) {
 	})
 }
 
+func TestTheCheckpointsWithExtrasOfEveryReleaseOpenWhole(t *testing.T) {
+	kept.Each(t, "extras", func(t *testing.T, dir string) {
+		for _, name := range []string{"blog", "holder", "tended"} {
+			path := filepath.Join(dir, "var/tmp/checkpoints", name)
+			d, m, err := Open(t.Context(), path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.Close()
+			kept.SameAsFile(t, m, filepath.Join(path, manifestFile))
+		}
+	})
+}
+
 // The workload has moved once. The last point of its first epoch stays, and one point is off-site.
 func TestTheOlderAndOffsitePointsOfEveryReleaseOpenWhole(t *testing.T) {
 	kept.Each(t, "history", func(t *testing.T, dir string) {
