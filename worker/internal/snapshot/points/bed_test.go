@@ -71,7 +71,7 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 	if err := os.WriteFile(filepath.Join(images, "core.img"), word, 0o600); err != nil {
 		return Taken{}, err
 	}
-	m.images, err = SendImages(out, images, m.images)
+	m.images, err = sendImages(out, images, m.images, sendFile)
 	return Taken{Time: now, Pause: time.Millisecond}, err
 }
 

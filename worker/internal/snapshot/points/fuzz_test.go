@@ -33,7 +33,7 @@ func FuzzReceive(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	if _, err := SendImages(out, f.TempDir(), nil); err != nil {
+	if _, err := sendImages(out, f.TempDir(), nil, sendFile); err != nil {
 		f.Fatal(err)
 	}
 	out.Close()

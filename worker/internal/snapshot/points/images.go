@@ -16,13 +16,8 @@ import (
 	"drover/worker/internal/files/mirror"
 )
 
-// SendImages writes every file in dir to out as a point's images, and returns their names. gone lists the previous
-// point's names; those that no longer exist are dropped.
-func SendImages(out io.Writer, dir string, gone []string) (names []string, err error) {
-	return sendImages(out, dir, gone, sendFile)
-}
-
-// sendImages is SendImages with a function that sends one file.
+// sendImages writes every file in dir to out as a point's images, with send, and returns their names. gone lists the
+// previous point's names; those that no longer exist are dropped.
 func sendImages(out io.Writer, dir string, gone []string, send func(*mirror.Steps, string) error) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

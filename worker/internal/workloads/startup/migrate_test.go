@@ -2,14 +2,18 @@ package startup
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"drover/testenv/release/kept"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/registry"
 )
 
 func TestTheAssertionsOfEarlierReleasesBecomeConditions(t *testing.T) {
@@ -77,6 +81,40 @@ func TestAVolumeThatTheFirstReleaseLeftIsTakenOver(t *testing.T) {
 			if files.Exists(in("db/mine")) != hadFiles || anywhere("new") {
 				t.Errorf("after it has left, the host has its own files: %t, and the service's: %t", files.Exists(in("db/mine")), anywhere("new"))
 			}
+		})
+	}
+}
+
+func TestTheRecordsOfEveryReleaseAreConvertedInOneStep(t *testing.T) {
+	for _, archive := range []string{"source", "target", "service"} {
+		t.Run(archive, func(t *testing.T) {
+			kept.Each(t, archive, func(t *testing.T, dir string) {
+				dir = filepath.Join(dir, "var/lib/drover")
+				stored, err := records.OpenStore(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				had := stored.All()
+				here := &resources.Host{Store: stored, Asides: resources.NewAsides(dir), Drill: true} // a drill leaves systemd alone
+				rc := &Reconciler{Here: here, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: registry.New(here)}
+				defer rc.Registry.Close()
+				if err := rc.migrate(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				saved, err := records.OpenStore(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, was := range had {
+					r := stored.Get(was.Spec.Name)
+					if r.State != was.State || r.Epoch != was.Epoch || r.Pid != was.Pid || r.HasEnded() && r.End == nil {
+						t.Errorf("%+v has become %+v", was, r)
+					}
+					if format := saved.Get(was.Spec.Name).Format; format != records.Format {
+						t.Errorf("%s is stored in format %d", was.Spec.Name, format)
+					}
+				}
+			})
 		})
 	}
 }
