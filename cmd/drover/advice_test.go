@@ -171,7 +171,7 @@ func TestEveryCommandThatAMessageSuggestsCanBeTyped(t *testing.T) {
 			"see `drover shwo §`":                              true,
 			"drover §s lists them":                             true,
 			"drover plan list":                                 true,
-			"drover hosts, then drover drain":                  true,
+			"drover list hosts, then drover drain":             true,
 			"drover protect § --every often":                   true,
 			"drover show § says where; or drover rm --force §": false,
 		} {

@@ -45,7 +45,7 @@ drover cluster init home --name c1 --advertise 10.0.0.1:7201 --operator alice --
 
 func (a *app) cmdCluster() *cobra.Command {
 	family := &cobra.Command{Use: "cluster", Short: "create, back up or restore a cluster, and manage its keys and rules"}
-	family.AddCommand(a.cmdClusterInit(), formerly("remove", a.cmdRemoveKind("coordinator")), a.cmdClusterRebuild(), a.cmdClusterKeys(),
+	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRebuild(), a.cmdClusterKeys(),
 		a.cmdClusterRecoveryKey(), a.cmdClusterBackup(), a.cmdClusterRestore(), a.cmdClusterUnmanaged())
 	return family
 }

@@ -46,10 +46,6 @@ func (a *app) cmdClusterRecoveryKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if before.Format < render.RecoveryKeyFormat {
-			return errs.New(errs.Unavailable, "this cluster cannot have a recovery key yet: some coordinators run an older release").
-				WithNext("upgrade all coordinators; drover status shows which are older")
-		}
 		public, made, err := setup.RecoveryKey(file)
 		if err != nil {
 			return err

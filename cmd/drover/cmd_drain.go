@@ -130,7 +130,6 @@ func (a *app) cmdDrain() *cobra.Command {
 
 func addStartWithin(flags *pflag.FlagSet, limit *time.Duration) {
 	configs.DurationVar(flags, limit, "start-within", 0, "start no move after this time; those that have begun go on (default: no limit)")
-	addOlderFlag(flags, "deadline", "start-within")
 }
 
 // checkPace refuses a --max-parallel or a --start-within that makes no sense.
@@ -138,8 +137,6 @@ func checkPace(cmd *cobra.Command, maxParallel int, deadline time.Duration) erro
 	switch {
 	case maxParallel < 0:
 		return badUse(cmd, "--max-parallel %d is negative", maxParallel)
-	case cmd.Flags().Changed("deadline") && cmd.Flags().Changed("start-within"):
-		return badUse(cmd, "--deadline is the older name of --start-within: give one")
 	case !within(deadline, 7*24*time.Hour):
 		return badUse(cmd, "--start-within %s is not between 0 and 168h", deadline)
 	}

@@ -50,7 +50,7 @@ func (a *app) cmdGroup() *cobra.Command {
 		Use: "group", Short: "keep replicas apart and limit their concurrent moves",
 		Long: "See also drover list groups and drover rm group/NAME.",
 	}
-	family.AddCommand(a.cmdGroupSet(), formerly("rm", a.cmdRemoveKind("group")))
+	family.AddCommand(a.cmdGroupSet())
 	return family
 }
 

@@ -8,7 +8,7 @@ import (
 
 var pageHelp = page{
 	use: "help [COMMAND] [COMMAND]", short: "show the help of a command", local: true,
-	long: `Prints a command's help, like COMMAND --help. --verbose adds what only experts need. drover help all lists every command, and the older spellings that still work.`,
+	long: `Prints a command's help, like COMMAND --help. --verbose adds what only experts need. drover help all lists every command.`,
 	example: `drover help migrate
 drover help migrate --verbose
 drover help all`,

@@ -36,6 +36,6 @@ func (a *app) cmdHost() *cobra.Command {
 		Use: "host", Short: "limit a host's bandwidth, keep its unmanaged services, or drain it at shutdown",
 		Long: "See also drover list hosts, drover show host/NAME and drover rm host/NAME.",
 	}
-	family.AddCommand(a.cmdHostLimit(), a.cmdHostKeep(), formerly("rm", a.cmdRemoveKind("host")), a.cmdHostStopping(), a.cmdHostStarted())
+	family.AddCommand(a.cmdHostLimit(), a.cmdHostKeep(), a.cmdHostStopping(), a.cmdHostStarted())
 	return family
 }

@@ -34,8 +34,7 @@ drover label host -l rack=a1 room=2 spare-`,
 
 func (a *app) cmdLabel() *cobra.Command {
 	family := &cobra.Command{Use: "label", Short: "label hosts and services for selection with -l"}
-	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "service"),
-		formerly("workload", a.labelling(pageLabelWorkload, "service"), "workloads"))
+	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "service"))
 	return family
 }
 

@@ -55,18 +55,6 @@ var (
 		long:    `Lists the last 50 maintenances, oldest first, with their requester, command and progress.`,
 		example: `drover list maintenances`,
 	}
-	pageMaintenanceShow = page{
-		use: "show MAINTENANCE", short: "show the state of each host in a maintenance",
-		long:    `Shows what a maintenance is waiting for, each host's state, and when it ran the command. For a failed command it prints the end of the output; --json includes that for every host.`,
-		example: `drover show maintenance/maint-1`,
-		exits:   exits{errs.NotFound: maintenanceExits[errs.NotFound]},
-	}
-	pageMaintenanceWatch = page{
-		use: "watch MAINTENANCE", short: "follow a maintenance to its end",
-		long:    `Follows a maintenance until it ends or fails. ctrl-C stops watching; the maintenance continues.`,
-		example: `drover watch maint-1`,
-		exits:   exits{errs.Failed: pageMaintain.exits[errs.Failed], errs.NotFound: maintenanceExits[errs.NotFound]},
-	}
 	pageMaintenancePause = page{
 		use: "pause MAINTENANCE", short: "pause a maintenance", exits: maintenanceExits,
 		long:    `Starts no further move or command. Moves in progress finish. A host whose command has started is uncordoned when it is back.`,
@@ -160,17 +148,6 @@ func (a *app) cmdMaintenance() *cobra.Command {
 		Long: "See also drover list maintenances, drover show NAME and drover watch NAME.",
 	}
 	family.AddCommand(
-		formerly("list", a.cmdMaintenances(), "ls"),
-		formerly("show", a.command(pageMaintenanceShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			m, err := findMaintenance(ctx, c, name)
-			if err != nil {
-				return err
-			}
-			return a.Show(m)
-		}))),
-		formerly("watch", a.command(pageMaintenanceWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			return a.followMaintenance(ctx, c, name, false)
-		}))),
 		a.steeringMaintenance(pageMaintenancePause, api.SteerPause),
 		a.steeringMaintenance(pageMaintenanceResume, api.SteerResume),
 		a.steeringMaintenance(pageMaintenanceCancel, api.SteerCancel),

@@ -63,7 +63,7 @@ func (a *app) cmdNetwork() *cobra.Command {
 		Use: "network", Short: "add networks for hosts without a common subnet",
 		Long: "See also drover list networks and drover rm network/NAME.",
 	}
-	family.AddCommand(a.cmdNetworkAdd(), formerly("rm", a.cmdRemoveKind("network")))
+	family.AddCommand(a.cmdNetworkAdd())
 	return family
 }
 

@@ -47,7 +47,7 @@ func (a *app) cmdOperator() *cobra.Command {
 		Use: "operator", Short: "manage access to the cluster",
 		Long: "See also drover list operators and drover rm operator/NAME.",
 	}
-	family.AddCommand(a.cmdOperatorSet(), formerly("list", a.cmdOperators()), formerly("remove", a.cmdRemoveKind("operator")))
+	family.AddCommand(a.cmdOperatorSet())
 	return family
 }
 

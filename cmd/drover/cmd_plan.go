@@ -16,11 +16,6 @@ var planExits = exits{
 }
 
 var (
-	pagePlanShow = page{
-		use: "show PLAN", short: "show the state of each move in a plan", exits: planExits,
-		long:    `Shows a plan's limits and state. For each move it shows the target, state, move ID and any reason for failure.`,
-		example: `drover show plan/drain-alpha`,
-	}
 	pagePlanPause = page{
 		use: "pause PLAN", short: "pause a plan", exits: planExits,
 		long:    `Starts no further move. Moves in progress finish.`,
@@ -36,11 +31,6 @@ var (
 		long:    `Cancels a plan and its schedule. Pending moves are dropped, and moves without a verdict are rolled back. Services that have moved stay on their new hosts.`,
 		example: `drover plan cancel friday`,
 	}
-	pagePlanWatch = page{
-		use: "watch PLAN", short: "follow a plan to its end",
-		exits: exits{errs.Failed: "a service did not move, or watching was interrupted", errs.NotFound: "there is no such plan"},
-		long:  `Follows a plan until it ends. ctrl-C stops watching; the plan continues.`, example: `drover watch plan/friday`,
-	}
 )
 
 func (a *app) cmdPlan() *cobra.Command {
@@ -49,20 +39,10 @@ func (a *app) cmdPlan() *cobra.Command {
 		Long: "See also drover list plans, drover show NAME and drover watch NAME.",
 	}
 	family.AddCommand(
-		formerly("show", a.command(pagePlanShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			p, err := c.Plan(ctx, name)
-			if err != nil {
-				return err
-			}
-			return a.Show(render.Plan(p))
-		}))),
 		a.cmdPlanLimit(),
 		a.steering(pagePlanPause, api.PlanPaused),
 		a.steering(pagePlanResume, api.PlanRunning),
 		a.steering(pagePlanCancel, api.PlanCancelled),
-		formerly("watch", a.command(pagePlanWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			return a.followPlan(ctx, c, name)
-		}))),
 	)
 	return family
 }

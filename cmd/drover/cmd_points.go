@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -12,15 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 )
-
-var pagePoints = page{
-	use:     "points [SERVICE]",
-	short:   "list or copy the files in restore points, or verify them",
-	long:    `The commands below read what is in restore points. drover list points shows the points themselves.`,
-	more:    `Without a command, this is an older spelling of drover list points. Without further arguments, ls, cp and verify are taken as names of services.`,
-	example: `drover points ls web`,
-	exits:   pageListPoints.exits,
-}
 
 var pageListPoints = page{
 	use:   "points [SERVICE]",
@@ -34,16 +24,18 @@ drover list points web --json | jq -r '.points[0].time'`,
 }
 
 func (a *app) cmdPoints() *cobra.Command {
-	cmd := a.cmdListPoints(pagePoints)
-	cmd.Flag("from").Hidden, cmd.Flag("selector").Hidden = true, true
-	cmd.AddCommand(a.orListing(a.cmdPointsLs()), a.orListing(a.cmdPointsCp()), a.orListing(a.cmdPointsVerify()))
-	return cmd
+	family := &cobra.Command{
+		Use: "points", Short: "list or copy the files in restore points, or verify them",
+		Long: "The commands below read what is in restore points. drover list points shows the points themselves.",
+	}
+	family.AddCommand(a.cmdPointsLs(), a.cmdPointsCp(), a.cmdPointsVerify())
+	return family
 }
 
-func (a *app) cmdListPoints(p page) *cobra.Command {
+func (a *app) cmdListPoints() *cobra.Command {
 	var sel selectorFlag
 	var from string
-	cmd := a.command(p, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+	cmd := a.command(pageListPoints, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
@@ -73,36 +65,6 @@ func (a *app) cmdListPoints(p page) *cobra.Command {
 	addSelector(cmd, &sel, "services")
 	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of services that the cluster does not know")
 	return cmd
-}
-
-// orListing makes a subcommand of points, if it gets no arguments, list the workload that has its name.
-func (a *app) orListing(sub *cobra.Command) *cobra.Command {
-	var sel selectorFlag
-	addSelector(sub, &sel, "services")
-	sub.Flags().Lookup("selector").Hidden = true
-	check, prepare, run := sub.Args, sub.PreRunE, sub.RunE
-	sub.Args, sub.PreRunE = cobra.ArbitraryArgs, nil
-	sub.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return a.ask(func(ctx context.Context, c *cluster, _ []string) error {
-				err := a.listPoints(ctx, c, sub.Name(), sel)
-				if errs.KindOf(err) == errs.NotFound && sel.Empty() {
-					return errs.New(errs.NotFound, "SERVICE is missing, and no service is called %s", sub.Name()).
-						WithNext("drover help points %s", sub.Name())
-				}
-				return err
-			})(cmd, args)
-		}
-		err := cmp.Or(check(cmd, args), sel.orNames(cmd, args, "SERVICE"))
-		if err == nil && prepare != nil {
-			err = prepare(cmd, args)
-		}
-		if err != nil {
-			return err
-		}
-		return run(cmd, args)
-	}
-	return sub
 }
 
 func (a *app) listPoints(ctx context.Context, c *cluster, name string, sel selectorFlag) error {

@@ -22,7 +22,7 @@ Without flags, the command queries both hosts and prints the possible decisions,
 --off HOST says that the source or the target is powered off for good. If a target that you declare off still runs, two copies run, so power it off first. A decision needs the admin role. It is refused if the host answers, or if the move is not waiting or has advanced. Your name, the time, the reason and both hosts' reports are recorded; drover prove prints them.
 
 To remove the host afterwards, use drover rm host/NAME.`,
-	more: `The other decisions are about a host that is not off. Confirm one by typing the host's name or with --vouch. If you declare a dead target alive, the service is lost. For a silent host, --source-is-dead and --target-is-dead are older spellings of --off.
+	more: `The other decisions are about a host that is not off. Confirm one by typing the host's name or with --vouch. If you declare a dead target alive, the service is lost. For a silent host, --source-is-dead and --target-is-dead mean the same as --off.
 
 A move also needs a decision if the service may have written on the target, and its files there may be incomplete, as after a power cut just after the release. --target-is-dead resumes the source, and sets the target's volumes aside. --source-is-dead starts the program on the target's files; check them first.`,
 	usual: "off reason",

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -99,21 +98,6 @@ func (a *app) cmdRemove() *cobra.Command {
 	}
 	cmd.ValidArgsFunction = a.completeKinds("SERVICE", removable)
 	r.addFlags(cmd.Flags())
-	return cmd
-}
-
-// cmdRemoveKind returns drover rm for one kind of object, as the older spellings have it.
-func (a *app) cmdRemoveKind(kind string) *cobra.Command {
-	r := &removal{app: a, kind: kind}
-	cmd := a.command(page{use: "rm " + strings.ToUpper(kind), short: "remove the " + kind, long: "See drover help rm.", exits: pageRemove.exits}, a.ask(r.remove))
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		r.name = args[0]
-		return r.check(cmd)
-	}
-	r.addFlags(cmd.Flags())
-	for _, f := range removalFlags {
-		cmd.Flag(f.flag).Hidden = f.kind != kind
-	}
 	return cmd
 }
 

@@ -105,10 +105,6 @@ func verbsDoc() string {
 			}
 		}
 	}
-	fmt.Fprint(&b, "### Older spellings\n\nThese keep working.\n\n| older | now |\n|---|---|\n")
-	for _, s := range olderSpellings {
-		fmt.Fprintf(&b, "| %s | %s |\n", s.older, s.now)
-	}
 	return b.String()
 }
 

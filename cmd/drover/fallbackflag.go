@@ -10,7 +10,7 @@ import (
 
 const (
 	fallbackUsage = "what a drain does if it cannot move live: fail, move it cold, or let it stay and come back with its host"
-	modeUsage     = "live, or cold, which always stops it and starts it on the target; auto is the older spelling of --fallback cold (default: live)"
+	modeUsage     = "live, or cold, which always stops it and starts it on the target (default: live)"
 )
 
 // fallbackFlag is the value of --fallback.

@@ -196,9 +196,6 @@ func writePage(w io.Writer, cmd *cobra.Command, verbose bool) {
 // description returns a command's paragraphs: those of the ordinary help, or all.
 func description(cmd *cobra.Command, all bool) string {
 	text := cmd.Long
-	if now := successor(cmd); now != "" {
-		text = fmt.Sprintf("This is an older spelling of %s %s.\n\n%s", cmd.Root().Name(), now, text)
-	}
 	if all {
 		text += "\n\n" + cmd.Annotations[moreKey]
 	}
@@ -255,7 +252,7 @@ func flagsOf(cmd *cobra.Command) (own, general []*pflag.Flag) {
 	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if _, shared := f.Annotations[connecting]; shared || f.Name == "help" || cmd.PersistentFlags().Lookup(f.Name) != nil {
 			general = append(general, f)
-		} else if _, older := f.Annotations[olderKey]; older || !f.Hidden {
+		} else if !f.Hidden {
 			own = append(own, f)
 		}
 	})

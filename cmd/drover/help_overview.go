@@ -58,11 +58,6 @@ func writeAll(w io.Writer, root *cobra.Command) {
 	}
 	own, general := flagsOf(root)
 	writeFlags(w, "GENERAL FLAGS", append(general, own...))
-	var rows [][2]string
-	for _, s := range olderSpellings {
-		rows = append(rows, [2]string{s.older, "now " + s.now})
-	}
-	writeRows(w, "OLDER SPELLINGS, WHICH STILL WORK", rows)
 }
 
 // commandRows returns the name and the summary of a command and of those below it.

@@ -12,7 +12,7 @@ import (
 // splitKind reads NAME or KIND/NAME, where KIND is one of kinds. It returns no kind for a bare name.
 func splitKind(text string, kinds ...string) (kind, name string, err error) {
 	kind, name, given := strings.Cut(text, "/")
-	switch kind = render.KindWord(kind); {
+	switch {
 	case !given:
 		return "", text, nil
 	case !slices.Contains(kinds, kind):

@@ -24,7 +24,7 @@ func (a *app) cmdMan() *cobra.Command {
 // writeMan writes a command's page and those of the commands below it.
 func writeMan(dir string, cmd *cobra.Command) error {
 	for _, c := range cmd.Commands() {
-		if !c.IsAvailableCommand() && successor(c) == "" {
+		if !c.IsAvailableCommand() {
 			continue
 		}
 		if err := writeMan(dir, c); err != nil {
@@ -66,11 +66,6 @@ func manPage(cmd *cobra.Command) []byte {
 	}
 	if cmd.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manName(cmd.Parent())))
-		return b.Bytes()
-	}
-	fmt.Fprint(&b, ".SH OLDER SPELLINGS\n")
-	for _, s := range olderSpellings {
-		fmt.Fprintf(&b, ".TP\n%s\nnow %s\n", roff(s.older), roff(s.now))
 	}
 	return b.Bytes()
 }

@@ -64,6 +64,9 @@ func (m *moveFlags) single(flags *pflag.FlagSet) {
 
 // check refuses invalid flags before the cluster is called.
 func (m *moveFlags) check() (err error) {
+	if word(m.mode) == migration.Auto {
+		return errs.New(errs.Invalid, "--mode is live or cold, not %q", m.mode).WithNext("--fallback cold moves it cold if it cannot move live")
+	}
 	if m.mode, err = modeWith(m.mode, m.fallback); err != nil {
 		return err
 	}

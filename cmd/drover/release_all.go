@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
@@ -32,9 +30,6 @@ func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error
 			continue
 		}
 		stays, err := c.HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true})
-		if errs.KindOf(err) == errs.NotFound && strings.Contains(fmt.Sprint(err), "this coordinator has no POST /") {
-			return errs.New(errs.Unavailable, "a coordinator runs an older release, which has no release --all").WithNext("upgrade the coordinators that drover status names")
-		}
 		note(i, stays, err)
 	}
 	for i, w := range all {

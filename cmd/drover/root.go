@@ -87,9 +87,7 @@ func newRoot(a *app) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(a.cmdMan(), formerly("workloads", a.cmdWorkloads(pageWorkloads)), formerly("hosts", a.cmdHosts()),
-		formerly("migrations", a.cmdMigrations()), formerly("plans", a.cmdPlans()), formerly("groups", a.cmdGroups()),
-		formerly("networks", a.cmdNetworks()), formerly("drills", a.cmdDrills()))
+	root.AddCommand(a.cmdMan())
 	families(root)
 	a.completeNames(root)
 	root.Version = version()

@@ -75,7 +75,7 @@ func TestAThousandDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
 		if code, said := ty.typed(file.String(), "apply", "-"); code != 0 || !strings.HasSuffix(said, "\n2000 created\n") {
 			t.Errorf("the first apply ends with %d and %q", code, said[max(0, len(said)-300):])
 		}
-		_, written := ty.typed("", "workloads", "--yaml")
+		_, written := ty.typed("", "list", "--yaml")
 		for _, text := range []string{file.String(), written} {
 			if code, said := ty.typed(text, "apply", "-"); code != 0 || said != "2000 unchanged\n" {
 				t.Errorf("applying %.60q again ends with %d and %.300q", text, code, said)

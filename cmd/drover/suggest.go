@@ -13,7 +13,8 @@ import (
 // synonyms maps words that people try as commands to the commands that do that.
 var synonyms = map[string]string{
 	"move": "migrate", "evacuate": "drain", "patch": "maintain", "get": "list", "describe": "show", "inspect": "show",
-	"workload": "list", "sets": "list", "migration": "list moves", "coordinators": "status",
+	"workload": "list", "workloads": "list", "sets": "list", "migration": "list moves", "migrations": "list moves",
+	"coordinators": "status",
 }
 
 // similar returns the commands below cmd whose names resemble a word.

@@ -77,23 +77,3 @@ func TestTheOrdinaryHelpHasNoWordForExperts(t *testing.T) {
 		}
 	})
 }
-
-func TestNoHelpOrAdviceUsesAnOlderSpelling(t *testing.T) {
-	root := newRoot(&app{})
-	check := func(where any, text string) {
-		for _, s := range suggestions(root, text) {
-			if successor(s.cmd) != "" {
-				t.Errorf("%s: write %s for %s", where, successor(s.cmd), s.cmd.CommandPath())
-			}
-		}
-		if strings.Contains(text, "--mode auto") && strings.Contains(text, "drover ") {
-			t.Errorf("%s: write --fallback cold for --mode auto", where)
-		}
-	}
-	eachCommand(root, func(cmd *cobra.Command) { check(cmd.CommandPath(), description(cmd, true)+"\n"+cmd.Example) })
-	for _, m := range messages(t) {
-		if strings.Contains(m.at.Filename, "cmd/drover/") {
-			check(m.at, m.text)
-		}
-	}
-}

@@ -18,7 +18,7 @@ func TestEveryVerbHasItsPlaceInTheYearOfOperations(t *testing.T) {
 	var poll func(cmd *cobra.Command)
 	poll = func(cmd *cobra.Command) {
 		for _, c := range cmd.Commands() {
-			if !c.Hidden || successor(c) != "" {
+			if !c.Hidden {
 				poll(c)
 			}
 		}

@@ -71,27 +71,6 @@ func TestUnknownFieldsAreRefused(t *testing.T) {
 	}
 }
 
-func TestAPeerOfAnOlderReleaseIsAskedWithoutWhatItDoesNotKnow(t *testing.T) {
-	type old struct {
-		Name string `json:"name"`
-	}
-	type request struct {
-		Name  string `json:"name"`
-		Extra int    `json:"extra,omitempty"`
-		Must  bool   `json:"must,omitempty"`
-	}
-	var got []string
-	mux := http.NewServeMux()
-	Handle(mux, "POST /x", func(_ *http.Request, in old) (None, error) { got = append(got, in.Name); return None{}, nil })
-	c := serve(t, mux)
-	if err := Call(t.Context(), c, "POST", "/x", request{Name: "a", Extra: 1}, nil); err != nil || len(got) != 1 || got[0] != "a" {
-		t.Errorf("got %v, %v", got, err)
-	}
-	if err := Call(t.Context(), c, "POST", "/x", request{Name: "b", Must: true}, nil); errs.KindOf(err) != errs.Unavailable || len(got) != 1 {
-		t.Errorf("what it must know: got %v, %v", got, err)
-	}
-}
-
 // endless is a JSON text that has no end.
 type endless struct{ read int }
 

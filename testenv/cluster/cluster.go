@@ -128,7 +128,7 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 	c.progress("wait until the coordinators have heard from every worker")
 	return c, c.await(ctx, "all hosts up", func() (bool, error) {
 		var hosts []api.Host
-		if err := c.JSON(ctx, &hosts, "hosts"); err != nil {
+		if err := c.JSON(ctx, &hosts, "list", "hosts"); err != nil {
 			return false, err
 		}
 		up := 0
@@ -307,7 +307,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 // Workload returns the cluster's view of a workload.
 func (c *Cluster) Workload(ctx context.Context, name string) (api.Workload, error) {
 	var w []api.Workload
-	if err := c.JSON(ctx, &w, "workloads"); err != nil {
+	if err := c.JSON(ctx, &w, "list"); err != nil {
 		return api.Workload{}, err
 	}
 	for _, w := range w {

@@ -63,7 +63,7 @@ readlink /proc/$(systemctl show -P MainPID $unit)/exe`)
 	same := func() {
 		t.Helper()
 		hosttest.Eventually(t, "the worker has its tree again", func() bool {
-			said, _ := try(t, alpha, "drover workloads")
+			said, _ := try(t, alpha, "drover list")
 			return strings.Contains(said, "running")
 		})
 		if now := shell(t, alpha, "pgrep -xf 'sleep 86399'"); now != tree {

@@ -80,7 +80,7 @@ mkdir /media/safe`)
 
 	d.write("first")
 	d.powerOff("alpha")
-	d.until("alpha is silent", "drover hosts | grep '^alpha .*silent'")
+	d.until("alpha is silent", "drover list hosts | grep '^alpha .*silent'")
 	hosttest.Follow(t, "recovery.md", "Recovering a host", c1)
 	d.reads("first")
 

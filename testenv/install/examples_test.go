@@ -191,7 +191,7 @@ func asHere(t *testing.T, c *fixture.Cluster, line string) string {
 		line = strings.ReplaceAll(line, "4711", hosttest.Run(t, c.Workers[0].Host, "pgrep", "-f", "^sleep 100001"))
 	}
 	if strings.Contains(line, "web-667m5d3m") {
-		all := fixture.Decode[[]api.Migration](t, c, "migrations", "web")
+		all := fixture.Decode[[]api.Migration](t, c, "list", "moves", "web")
 		if len(all) == 0 {
 			t.Fatal("no migration of web")
 		}

@@ -45,7 +45,7 @@ drover protect nap-beta --every 1m --to gamma; for w in nap-gamma doze; do drove
 	shell(t, gamma, "systemctl disable drover-worker")
 	p.must(gamma.Kill(t.Context()))
 	hosttest.Eventually(t, "gamma is silent", func() bool {
-		said, _ := try(t, alpha, "drover hosts")
+		said, _ := try(t, alpha, "drover list hosts")
 		return strings.Contains(said, "silent")
 	})
 	p.fails(alpha, release, "3 services cannot be released", "no answer from gamma", "nginx.service stays blocked on alpha", "/var/lib/postgresql/17/main.drover-set-aside")
@@ -89,7 +89,7 @@ func (p *patching) movesWithoutWarnings(hosts ...string) {
 		shell(p.T, p.desk, "drover migrate nginx --policy must-move --downtime 10s --probation 100ms --to "+to)
 	}
 	var moves []api.Migration
-	p.ask(&moves, "migrations")
+	p.ask(&moves, "list moves")
 	for _, m := range moves {
 		for _, w := range api.WarningsOf(m.Workload, m.Findings) {
 			p.Errorf("an ordinary move has the warning %+v", w)

@@ -38,7 +38,7 @@ func TestTheManualLeadsFromThePackageToAMove(t *testing.T) {
 		if got := shell(t, alpha, "redis-cli -h 10.0.0.50 get owner"); got != "alice\n" {
 			t.Errorf("redis says %q", got)
 		}
-		if said := shell(t, alpha, "drover workloads"); !strings.Contains(said, where) {
+		if said := shell(t, alpha, "drover list"); !strings.Contains(said, where) {
 			t.Errorf("the workload is not on %s", where)
 		}
 	}

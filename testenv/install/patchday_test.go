@@ -48,7 +48,7 @@ func TestTheManualLeadsThroughPatchDay(t *testing.T) {
 	before := p.services()
 	shell(t, p.desk, steps[0]+"\ndrover protect postgresql-17-main --every 10s")
 	var set []api.Workload
-	if p.ask(&set, "workloads -l "+api.SetLabel); len(set) != 4 {
+	if p.ask(&set, "list -l "+api.SetLabel); len(set) != 4 {
 		t.Errorf("the set of the idle site has %d members", len(set))
 	}
 	if after := p.services(); after != before {
@@ -134,7 +134,7 @@ func (p *patching) patch(day int, commands string) {
 	said := p.typeIn(p.desk, commands)
 
 	var m api.Maintenance
-	p.ask(&m, fmt.Sprintf("maintenance show maint-%d", day+1))
+	p.ask(&m, fmt.Sprintf("show maintenance/maint-%d", day+1))
 	cold := 0
 	for _, move := range m.Moves {
 		if (move.Way == api.WayCold) != (move.Workload == "ring") {
@@ -171,7 +171,7 @@ func (p *patching) patch(day int, commands string) {
 // protection has gone on.
 func (p *patching) isWell() {
 	var moves []api.Migration
-	p.ask(&moves, "migrations")
+	p.ask(&moves, "list moves")
 	for _, m := range moves {
 		if m.Phase != migration.Done {
 			p.Fatalf("%s has ended as %s: %s", m.ID, m.Phase, m.Reason)
@@ -196,7 +196,7 @@ func (p *patching) tell() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.Context()), time.Minute)
 	defer cancel()
-	said, _ := p.desk.Command(ctx, "sh", "-c", "drover health; drover workloads; drover migrations").CombinedOutput()
+	said, _ := p.desk.Command(ctx, "sh", "-c", "drover health; drover list; drover list moves").CombinedOutput()
 	p.Logf("%s", said)
 	for _, h := range p.Hosts {
 		p.Logf("--- the journal of %s\n%s", h.Name, h.Journal())

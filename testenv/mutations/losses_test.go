@@ -20,7 +20,7 @@ var switchedFaults = []switched{
 		drawing{"web,store", "^crash-in-probation: web", 2, `crash-in-probation`, "60s"}, "2: .* has lost"},
 	{"a crash's successor replaces the last point", []edit{{"worker/internal/snapshot/points/epochs.go",
 		"retention.SameTree(p.Time, p.Started, later.Started)", "(FAULT || retention.SameTree(p.Time, p.Started, later.Started))"}},
-		drawing{"memo", "^crash: memo$|^label workload", 2,
+		drawing{"memo", "^crash: memo$|^label service", 2,
 			`crash`, "60s"}, "8: memo has lost its memory"},
 	{"a mover erases a memory", []edit{{"coordinator/internal/moves/rights.go", "if p.Role != pki.RoleOperator || ", "if FAULT || p.Role != pki.RoleOperator || "}},
 		drawing{"memo", "^mover", 2,
@@ -58,6 +58,6 @@ var switchedFaults = []switched{
 		drawing{"web,store", "^migrate: web --to ~web --probation 300ms$|^package-upgrade", 2,
 			`^0s package-upgrade: (beta|gamma);[^;]*migrate.*300ms;`, "60s"}, "10: a package's start of"}, // on its hosts, the upgrade could fail the move
 	{"a removed host cannot join again", []edit{{"cmd/drover/cmd_join.go", "case membership == setup.IsMember:", "case FAULT, membership == setup.IsMember:"}},
-		drawing{"draft", "^host rm", 1,
+		drawing{"draft", "^rm host", 1,
 			``, "60s"}, "9: .* has joined, and is no member"},
 }

@@ -134,7 +134,7 @@ func (b *openBed) awaitWorkers(t *testing.T) {
 	since := time.Now()
 	hosttest.Eventually(t, "the coordinator hears from both workers", func() bool {
 		var hosts []api.Host
-		out, err := b.try(t, "exec", "ceres", "drover", "hosts", "--json")
+		out, err := b.try(t, "exec", "ceres", "drover", "list", "hosts", "--json")
 		return err == nil && json.Unmarshal([]byte(out), &hosts) == nil && len(hosts) == 2 &&
 			!slices.ContainsFunc(hosts, func(h api.Host) bool { return h.State != "up" || !h.LastSeen.After(since) })
 	})
@@ -178,8 +178,8 @@ func TestALabIsUsedFromOutsideAndLeavesNothing(t *testing.T) {
 	if !strings.Contains(b.said(), "exec "+b.name+" ceres drover") {
 		t.Errorf("the lab does not say how to use it:\n%s", b.said())
 	}
-	if out := b.do(t, "exec", "ceres", "drover", "hosts"); !strings.Contains(out, "alpha  up") {
-		t.Errorf("drover hosts:\n%s", out)
+	if out := b.do(t, "exec", "ceres", "drover", "list", "hosts"); !strings.Contains(out, "alpha  up") {
+		t.Errorf("drover list hosts:\n%s", out)
 	}
 	b.refuses(t, errs.Conflict, "testbed down "+b.name, "cluster")
 

@@ -48,7 +48,7 @@ func (w *world) replaceWorker(args []string) {
 	m := w.machine(args[0])
 	w.do("drain", m.Name, "--probation", "300ms")
 	defer w.seize(m)()
-	w.do("host", "rm", m.Name)
+	w.do("rm", "host/"+m.Name)
 	var hosts []api.Host
 	w.insist("list the hosts", func() bool { return read(w, &hosts, (*drover.Client).Hosts) })
 	if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == m.Name }) {
@@ -61,7 +61,7 @@ func (w *world) replaceCoordinator(args []string) {
 	defer w.members.Unlock()
 	defer w.seize(w.coordinators...)() // two are too few to lose one
 	w.insist("remove "+args[0], func() bool {
-		a := w.do("cluster", "remove", args[0], "--yes")
+		a := w.do("rm", "coordinator/"+args[0], "--yes")
 		return a.ok() || a.code == 3
 	})
 	w.joinLocked(w.machine(args[0]), wipeCoordinator)

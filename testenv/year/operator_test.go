@@ -93,15 +93,11 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 		w.intents.note(script.WithMembers(args))
 		w.noteWipes(script.WithMembers(args))
 	}
-	typed := args
-	if !w.old {
-		typed = script.Respelled(args)
-	}
 	began := time.Now()
-	a := w.typeIn(interrupt, typed...)
+	a := w.typeIn(interrupt, args...)
 	w.updates.note(args, began, a.ok())
 	said := a.out + a.complaint
-	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(typed, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
+	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(args, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
 	w.trace.count(map[bool]string{true: "commands that succeeded", false: "commands that failed or were interrupted"}[a.ok()], 1)
 	if (args[0] == "rm" && !slices.Contains(args, "--host") || args[0] == "release") && (a.ok() || a.unavailable() || a.interrupted()) {
 		for _, name := range script.WithMembers(args)[1:] {

@@ -93,7 +93,7 @@ func (w *world) apply(args []string) {
 			w.intents.add(reverted, d.name)
 			w.intents.add(wiped, d.name)
 		}
-		text = w.typeIn(attention, "workloads", "--yaml", "--with-env").out
+		text = w.typeIn(attention, "list", "--yaml", "--with-env").out
 	}
 	w.must(os.WriteFile(w.desk.Path(file), []byte(text), 0o600))
 	w.doAndObey(attention, "apply", file)

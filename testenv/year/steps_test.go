@@ -21,7 +21,7 @@ var players = map[string]func(w *world, args []string){
 	"resolve": (*world).resolve, "apply": (*world).apply, "host stopping": (*world).drainAtShutdown,
 	"ok-to-stop": (*world).okToStop, "cluster rotate-keys": (*world).rotateKeys,
 
-	"host rm": (*world).replaceWorker, "cluster remove": (*world).replaceCoordinator, "cluster rebuild": (*world).rebuild,
+	"rm host": (*world).replaceWorker, "rm coordinator": (*world).replaceCoordinator, "cluster rebuild": (*world).rebuild,
 	"cluster restore": (*world).restoreRecord, "take-over": (*world).takeOver, script.Upgrade: (*world).upgrade,
 
 	"crash": (*world).crash, "service-restart": (*world).restartService, "stray-start": (*world).strayStart,

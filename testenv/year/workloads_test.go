@@ -185,7 +185,7 @@ func (w *world) protect(d definition) bool {
 }
 
 func (w *world) labelSet() bool {
-	return !inCast("web") || w.do("label", "workload", "web", "store", "drover/set=web").ok()
+	return !inCast("web") || w.do("label", "service", "web", "store", "drover/set=web").ok()
 }
 
 func (w *world) addNetwork() {

@@ -177,7 +177,7 @@ const damagedText = "this copy of the restore point is damaged: "
 
 // Damaged returns the error of a restore that has met damage in its point. Another host's copy may be intact.
 func Damaged(what string) error {
-	return errs.New(errs.Failed, "%s%s", damagedText, what).WithNext("see which copies are intact: drover points")
+	return errs.New(errs.Failed, "%s%s", damagedText, what).WithNext("see which copies are intact: drover list points")
 }
 
 // DamageIn returns what a Damaged error says, even one from another host, and "" for other errors.

@@ -66,7 +66,7 @@ func (s *stage) sh(t testing.TB, script string) string {
 // tell logs what has happened to the pods.
 func (s *stage) tell(t testing.TB) {
 	said, _ := s.lab.Shell(t.Context(), `kubectl get pods,pvc -o wide -L drover.dev/role,drover.dev/data; kubectl get events --sort-by lastTimestamp --field-selector reason!=MissingClusterDNS |
-		grep -vE ' (Pulled|Created|Started|Scheduled) ' | tail -25; kubectl -n drover-system logs -l app=drover-kube --tail 50 | grep WARN | tail -5; drover workloads`)
+		grep -vE ' (Pulled|Created|Started|Scheduled) ' | tail -25; kubectl -n drover-system logs -l app=drover-kube --tail 50 | grep WARN | tail -5; drover list`)
 	t.Log(said)
 }
 

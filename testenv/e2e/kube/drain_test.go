@@ -137,7 +137,7 @@ func TestADrainOfTwentyPodsLosesNoWrite(t *testing.T) {
 	}
 	slices.Sort(waits)
 	t.Logf("%d writes were acknowledged; each client's longest wait: %v", total, waits)
-	t.Log(s.sh(t, "kubectl get events --field-selector source=drover,type=Warning; drover migrations | awk '{print $5}' | sort | uniq -c"))
+	t.Log(s.sh(t, "kubectl get events --field-selector source=drover,type=Warning; drover list moves | awk '{print $5}' | sort | uniq -c"))
 	s.hasNothingLeft(t)
 }
 

@@ -378,8 +378,8 @@ func TestAStatefulSetsPodTakesTwoHopsAmongThreeNodes(t *testing.T) {
 	runsOn(t, s.pod(t, "db"), "gamma")
 	s.sh(t, "kubectl drain gamma"+drainFlags)
 	s.settled(t, 1)
-	if hops := s.sh(t, "drover migrations | grep -c DONE"); hops != "4" || s.pod(t, "db").Name != "db-0" {
-		t.Errorf("it has taken %s hops in two moves:\n%s", hops, s.sh(t, "drover migrations"))
+	if hops := s.sh(t, "drover list moves | grep -c DONE"); hops != "4" || s.pod(t, "db").Name != "db-0" {
+		t.Errorf("it has taken %s hops in two moves:\n%s", hops, s.sh(t, "drover list moves"))
 	}
 	log, err := os.ReadFile(shared + "/log")
 	if err != nil {

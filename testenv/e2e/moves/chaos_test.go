@@ -448,7 +448,7 @@ func (c *trial) nothingNew(home string) {
 
 // tell prints what the daemons have said since the trial began.
 func (c *trial) tell(logs map[*cluster.Member]int) {
-	show, _ := c.Drover(context.WithoutCancel(c.t.Context()), "show", "migration/"+string(c.id))
+	show, _ := c.Drover(context.WithoutCancel(c.t.Context()), "show", "move/"+string(c.id))
 	c.t.Log(show)
 	for _, m := range c.Members() {
 		if log := m.Daemon.Log(); m.Up() && len(log) > logs[m] {

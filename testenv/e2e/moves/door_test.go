@@ -75,7 +75,7 @@ func TestNoSecretIsInALogAnErrorOrAProcessList(t *testing.T) {
 	}
 	s.lives(t, "beta")
 	for _, verb := range [][]string{
-		{"protect", s.name, "--every", "1s"}, {"show", s.name, "--json"}, {"points", s.name, "--json"}, {"drill", s.name}, {"drills", s.name, "--json"},
+		{"protect", s.name, "--every", "1s"}, {"show", s.name, "--json"}, {"list", "points", s.name, "--json"}, {"drill", s.name}, {"list", "drills", s.name, "--json"},
 	} {
 		out, err := g.Drover(t.Context(), verb...)
 		if err != nil {

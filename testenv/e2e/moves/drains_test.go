@@ -42,6 +42,6 @@ func TestTwoHostsAreDrainedByLabelAndGetTheirWorkloadsBack(t *testing.T) {
 		s.lives(t, homes[i])
 		s.end(t)
 	}
-	g.Do(t, "group", "rm", "pair")
+	g.Do(t, "rm", "group/pair")
 	g.nothingLeft(t, spare) // the coordinator had no connection to beta before
 }

@@ -23,7 +23,7 @@ func aDryRunMeasuresAndLeavesNothing(t *testing.T, g *ground) {
 		t.Fatalf("it ended with %+v", d)
 	}
 	s.lives(t, "alpha")
-	if all := fixture.Decode[[]api.Migration](t, g.Cluster, "migrations", s.name); len(all) > 0 {
+	if all := fixture.Decode[[]api.Migration](t, g.Cluster, "list", "moves", s.name); len(all) > 0 {
 		t.Errorf("the record has %+v", all)
 	}
 	m := g.Move(t, s.name, "beta")

@@ -177,12 +177,12 @@ func TestRoutesComeBack(t *testing.T) {
 	})
 	t.Run("and go with the last network", func(t *testing.T) {
 		s := s.with(t)
-		s.refused(errs.Conflict, "network rm inner", "service db has its address in network inner")
+		s.refused(errs.Conflict, "rm network/inner", "service db has its address in network inner")
 		s.drover("rm --force web")
 		s.drover("rm --force db")
 		s.drover("network add six fd00:88::/64")
-		s.drover("network rm inner")
-		s.drover("network rm six")
+		s.drover("rm network/inner")
+		s.drover("rm network/six")
 		for _, m := range s.Workers {
 			hosttest.Eventually(t, "nothing of the network is left on "+m.Name, func() bool {
 				return fixture.Sh(t, m.Host, "(ip -o link; ip route show table all; ip rule; ip -6 rule; nft list tables) | grep -E 'drover-|10.88|198.19|proto 203' || true") == ""

@@ -104,8 +104,8 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"continuing it on a host without saying so twice", errs.Refused, "beta|alpha|count", "continue count --host beta"},
 		{"removing it from a host that has nothing of it", errs.NotFound, "beta|count", "rm count --host beta"},
 		{"removing it from no host", errs.NotFound, "omega", "rm count --host omega"},
-		{"removing a coordinator that there is not", errs.NotFound, "pluto", "cluster remove pluto --yes"},
-		{"removing the last coordinator", errs.Conflict, "ceres", "cluster remove ceres --yes"},
+		{"removing a coordinator that there is not", errs.NotFound, "pluto", "rm coordinator/pluto --yes"},
+		{"removing the last coordinator", errs.Conflict, "ceres", "rm coordinator/ceres --yes"},
 		{"showing nothing", errs.NotFound, "nobody", "show nobody"},
 		{"aborting nothing", errs.NotFound, "nobody", "abort nobody"},
 		{"watching nothing", errs.NotFound, "nobody", "watch nobody"},
@@ -119,8 +119,8 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"a configuration of a wrong type", errs.Invalid, "wrong-type.yaml|log.level", "worker --config /etc/drover/wrong-type.yaml"},
 		{"a configuration that is a folder", errs.Invalid, "/etc/drover|directory", "worker --config /etc/drover"},
 		{"a configuration of nothing", errs.Invalid, "empty.yaml|empty", "coordinator --config /etc/drover/empty.yaml"},
-		{"a configuration of nothing, for a verb", errs.Invalid, "empty.yaml|empty", "hosts --config /etc/drover/empty.yaml"},
-		{"a configuration of broken JSON", errs.Invalid, "broken.json|line 1", "hosts --config /etc/drover/broken.json"},
+		{"a configuration of nothing, for a verb", errs.Invalid, "empty.yaml|empty", "list hosts --config /etc/drover/empty.yaml"},
+		{"a configuration of broken JSON", errs.Invalid, "broken.json|line 1", "list hosts --config /etc/drover/broken.json"},
 		{"a configuration that is not there", errs.NotFound, "/nowhere.yaml", "worker --config /nowhere.yaml"},
 	} {
 		t.Run(c.why, func(t *testing.T) {

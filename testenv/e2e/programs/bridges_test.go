@@ -65,7 +65,7 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 		t.Helper()
 		for _, name := range names {
 			if w := s.Workload(t, name); w.Owner != m.Name || w.Migration != "" {
-				t.Fatalf("%s is on %s, not on %s\n%s", name, w.Owner, m.Name, s.Do(t, "migrations"))
+				t.Fatalf("%s is on %s, not on %s\n%s", name, w.Owner, m.Name, s.Do(t, "list", "moves"))
 			}
 		}
 		if reply := on(t, m, "podman exec app redis-cli -h db ping; podman exec app redis-cli -h database ping"); reply != "PONG\nPONG" {
@@ -86,10 +86,10 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	s.Do(t, "cordon", "gamma")
 	on(t, s.Beta, "echo Nice=1 >> /etc/systemd/system/relay.service; systemctl daemon-reload")
 	const warning = "warning: relay: start files on beta"
-	if a := s.Ask(t, "drain", "alpha"); a.Code != 0 || strings.Count(a.Complaint, warning) != 1 || !strings.Contains(s.Do(t, "plan", "show", "drain-alpha"), warning) {
+	if a := s.Ask(t, "drain", "alpha"); a.Code != 0 || strings.Count(a.Complaint, warning) != 1 || !strings.Contains(s.Do(t, "show", "plan/drain-alpha"), warning) {
 		t.Fatalf("the drain says:\n%s%s", a.Out, a.Complaint)
 	}
-	t.Log(s.Do(t, "migrations"))
+	t.Log(s.Do(t, "list", "moves"))
 	answered()
 	areOn(s.Beta, all...)
 	hasNoContainer(t, s.Alpha)
@@ -126,7 +126,7 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	for _, name := range []string{"web", "app", "relay"} {
 		s.Do(t, "rm", "--force", name)
 	}
-	s.Do(t, "label", "workload", "db", api.SetLabel+"-")
+	s.Do(t, "label", "service", "db", api.SetLabel+"-")
 	on(t, gamma, "podman network rm shop; podman network create --subnet 10.89.37.0/24 shop")
 	s.Do(t, "uncordon", "gamma")
 	on(t, s.Alpha, "podman run -d --replace --name app --network shop small perl -e sleep")

@@ -86,7 +86,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	s.Do(t, "run", "ring", "--host", "alpha", "--io-uring", "--address", "10.77.0.63/24", "--volume", "/srv/ring:/data", "--", "perl", "-e", ring)
 	fixture.Dial(t, s.Client, "10.77.0.63:7000")
 	s.Refuses(t, errs.Refused, []string{"io_uring"}, "migrate", "ring", "--to", "beta")
-	if report := doctorAccepts(t, s, "ring", "beta", "--mode", "auto"); !report.Cold {
+	if report := doctorAccepts(t, s, "ring", "beta", "--fallback", "cold"); !report.Cold {
 		t.Errorf("the doctor says %+v", report)
 	}
 	on(t, s.Beta, "touch /etc/no-ring")

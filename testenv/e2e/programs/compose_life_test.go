@@ -125,7 +125,7 @@ func TestTheMembersOfAProjectFollowCompose(t *testing.T) {
 		printf '[Service]\nExecStart=/srv/blog/up\nRestart=always' > /etc/systemd/system/blog.service; systemctl start blog`)
 	soon(t, s.Alpha, "docker exec blog-app-1 redis-cli ping")
 	s.Do(t, "adopt", "--all", "--host", "alpha", "--address", "blog=10.77.0.63/24")
-	s.Refuses(t, errs.NotFound, nil, "show", "workload/blog")
+	s.Refuses(t, errs.NotFound, nil, "show", "service/blog")
 
 	t.Log("a service that has just started moves along, in the order of depends_on")
 	const aside = "blog-aside-1"

@@ -53,7 +53,7 @@ func hubCluster(t *testing.T) *fixture.Cluster {
 			adopt = append(adopt, "--address", containerAddress+"/24")
 		}
 		s.Do(t, adopt...)
-		s.Do(t, "label", "workload", name, "drover/set=hub")
+		s.Do(t, "label", "service", name, "drover/set=hub")
 	}
 	return s
 }

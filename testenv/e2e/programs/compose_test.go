@@ -104,7 +104,7 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 		}
 	}
 	stop()
-	t.Log(s.Do(t, "migrations"))
+	t.Log(s.Do(t, "list", "moves"))
 	if left := on(t, s.Beta, "docker volume ls --quiet; find /srv -mindepth 1"); left != "" {
 		t.Errorf("beta still has:\n%s", left)
 	}

@@ -225,7 +225,7 @@ func movesCrowdOfASet(t *testing.T, s *fixture.Cluster) {
 	conn := fixture.Dial(t, s.Client, "10.77.0.64:7001")
 	fixture.Check(t, clients.Echo.Ask(conn))
 	for _, name := range []string{"crowd", "pool"} {
-		s.Do(t, "label", "workload", name, api.SetLabel+"=both")
+		s.Do(t, "label", "service", name, api.SetLabel+"=both")
 	}
 	for _, to := range []string{"beta", "alpha"} {
 		m := s.Move(t, "pool", to)

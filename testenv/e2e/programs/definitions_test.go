@@ -47,11 +47,11 @@ func definitionsAreApplied(t *testing.T, s *fixture.Cluster) {
 	s.Move(t, "notes", "beta")
 	s.Do(t, "stop", "idle")
 	applies(file, "4 unchanged\n")
-	for want, args := range map[string][]string{"3 unchanged\n": {"show", "notes", "--yaml"}, "4 unchanged\n": {"workloads", "--yaml"}} {
+	for want, args := range map[string][]string{"3 unchanged\n": {"show", "notes", "--yaml"}, "4 unchanged\n": {"list", "--yaml"}} {
 		applies(write("written.yaml", s.Do(t, args...)), want)
 	}
 	if w := s.Workload(t, "notes"); w.Owner != "beta" || w.Restarts != 0 || s.Workload(t, "idle").Status.State != workload.Exited {
-		t.Errorf("something was moved or started:\n%s", s.Do(t, "workloads"))
+		t.Errorf("something was moved or started:\n%s", s.Do(t, "list"))
 	}
 
 	write("site.yaml", strings.Replace(definitions, "first", "second", 1))

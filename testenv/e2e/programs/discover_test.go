@@ -131,7 +131,7 @@ func staleOnesAreRestarted(t *testing.T, s *fixture.Cluster) {
 	}
 	areStale("redis-server-6400") // nothing knows how to start it
 	s.AwaitProblem(t, reason.WorkloadStale, "")
-	for _, args := range [][]string{{"workloads"}, {"health"}} {
+	for _, args := range [][]string{{"list"}, {"health"}} {
 		if said := s.Ask(t, args...).Out; !strings.Contains(said, "liblzf.so") {
 			t.Errorf("drover %v says:\n%s", args, said)
 		}

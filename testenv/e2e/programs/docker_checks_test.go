@@ -17,7 +17,7 @@ func adoptAsSet(t *testing.T, s *fixture.Cluster, names string) {
 	for name := range strings.FieldsSeq(names) {
 		s.Do(t, "adopt", name, "--container", "docker:"+name, "--host", "alpha")
 	}
-	s.Do(t, strings.Fields("label workload "+names+" drover/set=all")...)
+	s.Do(t, strings.Fields("label service "+names+" drover/set=all")...)
 }
 
 // awaitMorePoints waits for n further restore points, and fails if one fails meanwhile.
@@ -104,7 +104,7 @@ func TestContainersThatCannotBeDumpedMoveColdAndAreRecoveredOnTheirFiles(t *test
 		docker exec proxy sh -c 'rm /etc/issue; echo layer > /new'`)
 	adoptAsSet(t, s, all)
 	s.Refuses(t, errs.Refused, []string{"docker.sock mounted"}, "migrate", "proxy", "--to", "beta")
-	s.Move(t, "db", "beta", "--mode", "auto")
+	s.Move(t, "db", "beta", "--fallback", "cold")
 	dockerHasNothing(t, s.Alpha)
 
 	says := func(want string, args ...string) string {
@@ -124,7 +124,7 @@ func TestContainersThatCannotBeDumpedMoveColdAndAreRecoveredOnTheirFiles(t *test
 	on(t, s.Beta, `docker exec db redis-cli config set maxclients 77; docker exec proxy sh -c 'echo volume > /certs/key'
 		docker exec term sh -c 'echo common > /common/f'`)
 	awaitMorePoints(t, s, "proxy", 2)
-	says("only files", "points", "agent")
+	says("only files", "list", "points", "agent")
 	says("1 of 4 passed, 3 skipped", "drill", "db")
 	for _, path := range []string{"/certs/key", "/new", "/var/lib/docker/volumes/certs/_data/key"} {
 		says(path, "points", "ls", "proxy:"+path)

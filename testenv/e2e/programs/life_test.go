@@ -39,13 +39,13 @@ func runsOnce(t *testing.T, s *fixture.Cluster) {
 	if w.Owner != "alpha" || w.Status.State != workload.Running || w.Status.Processes != 2 { // sleep and its init
 		t.Errorf("it is %+v", w)
 	}
-	if list := s.Do(t, "workloads"); !strings.Contains(list, "once") || !strings.Contains(list, "alpha") || strings.Count(list, "\n") != 2 {
+	if list := s.Do(t, "list"); !strings.Contains(list, "once") || !strings.Contains(list, "alpha") || strings.Count(list, "\n") != 2 {
 		t.Errorf("the list is\n%s", list)
 	}
 	if shown := s.Do(t, "show", "once"); !strings.Contains(shown, "sleep 1000") || !strings.Contains(shown, strconv.Itoa(w.Status.Pid)) {
 		t.Errorf("it is shown as\n%s", shown)
 	}
-	hosts := fixture.Decode[[]api.Host](t, s, "hosts")
+	hosts := fixture.Decode[[]api.Host](t, s, "list", "hosts")
 	if len(hosts) != 2 {
 		t.Fatalf("the hosts are %v", hosts)
 	}
@@ -56,7 +56,7 @@ func runsOnce(t *testing.T, s *fixture.Cluster) {
 	}
 	s.Refuses(t, errs.Conflict, []string{"once"}, "rm", "once")
 	s.Do(t, "rm", "--force", "once")
-	s.Refuses(t, errs.NotFound, []string{"once"}, "show", "workload/once")
+	s.Refuses(t, errs.NotFound, []string{"once"}, "show", "service/once")
 }
 
 func runsApart(t *testing.T, s *fixture.Cluster) {
@@ -97,7 +97,7 @@ func endIsRecorded(t *testing.T, s *fixture.Cluster) {
 	if w := s.AwaitState(t, "shot", workload.Exited); w.Status.Signal != 9 {
 		t.Errorf("kill -9 is recorded as %+v", w.Status)
 	}
-	if list := s.Do(t, "workloads"); !strings.Contains(list, "exited (crashed, exit code 7)") || !strings.Contains(list, "exited (crashed, signal KILL)") {
+	if list := s.Do(t, "list"); !strings.Contains(list, "exited (crashed, exit code 7)") || !strings.Contains(list, "exited (crashed, signal KILL)") {
 		t.Errorf("the list is\n%s", list)
 	}
 	s.Do(t, "rm", "seven")

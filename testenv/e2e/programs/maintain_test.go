@@ -81,5 +81,5 @@ func TestHostsAreRebootedInTurnUnderClients(t *testing.T) {
 		t.Fatalf("the command's output is not shown: %s", a)
 	}
 	s.Do(t, "maintenance", "resume", "mend", "--again")
-	s.Do(t, "maintenance", "watch", "mend")
+	s.Do(t, "watch", "maintenance/mend")
 }

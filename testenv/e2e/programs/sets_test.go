@@ -100,7 +100,7 @@ func TestASiteOnLoopbackIsDrainedUnderLoad(t *testing.T) {
 	})
 
 	s.Do(t, "drain", "alpha")
-	t.Log(s.Do(t, "migrations")) // it says why, if the drain needed a second attempt
+	t.Log(s.Do(t, "list", "moves")) // it says why, if the drain needed a second attempt
 	answered()
 	host := together()
 	if host == s.Alpha {

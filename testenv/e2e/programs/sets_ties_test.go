@@ -292,7 +292,7 @@ func TestTheFormerHostOfASetWithAVolumeInCommonKeepsItsPoints(t *testing.T) {
 	for _, name := range members {
 		s.Do(t, "run", name, "--host", "alpha", "--volume", "/srv/both:/srv/both", "--", "sleep", "100000")
 	}
-	s.Do(t, "label", "workload", "one", "two", api.SetLabel+"=both")
+	s.Do(t, "label", "service", "one", "two", api.SetLabel+"=both")
 	s.Do(t, "protect", "both", "--every", "1s")
 	for _, hosts := range [][2]*cluster.Member{{s.Alpha, s.Beta}, {s.Beta, s.Alpha}} {
 		from, to := hosts[0], hosts[1]

@@ -54,7 +54,7 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	s.Do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--volume", "/var/www/html/orders")
 	s.Do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha")
 	s.Do(t, "run", "side", "--host", "alpha", "--address", "10.77.0.65/24", "--", "redis-server", "--save", "")
-	s.Do(t, slices.Concat([]string{"label", "workload"}, members, []string{api.SetLabel + "=site"})...)
+	s.Do(t, slices.Concat([]string{"label", "service"}, members, []string{api.SetLabel + "=site"})...)
 	orders := ""
 	servesOn := func(host string) {
 		t.Helper()
@@ -88,7 +88,7 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	on(t, s.Beta, "nft list table inet drover-starting-cache && ! systemctl is-active nginx")
 	on(t, s.Beta, "systemctl kill --kill-whom=main -s KILL drover-worker; systemctl restart drover-worker; rm /srv/slow")
 	servesOn("beta")
-	if list := s.Do(t, "migrations"); strings.Count(list, strings.Join(members, ",")) != 2 {
+	if list := s.Do(t, "list", "moves"); strings.Count(list, strings.Join(members, ",")) != 2 {
 		t.Errorf("two moves are listed as\n%s", list)
 	}
 

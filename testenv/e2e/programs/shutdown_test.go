@@ -35,7 +35,7 @@ func TestAHostIsDrainedBeforeAnOrdinaryReboot(t *testing.T) {
 
 	hosttest.Run(t, s.Alpha.Host, "systemctl", "reboot")
 	fixture.Await(t, s, "the drain begins", fixture.Of((*client.Client).Plan, "shutdown-alpha"), func(api.Plan) bool { return true })
-	t.Log(s.Do(t, "plan", "watch", "shutdown-alpha"))
+	t.Log(s.Do(t, "watch", "plan/shutdown-alpha"))
 	s.AwaitHost(t, "alpha", "alpha is back and uncordoned", func(h api.Host) bool { return h.Facts.Boot != boot && !h.Cordoned })
 	for _, name := range []string{"nap", "of-alpha"} {
 		if w := s.AwaitState(t, name, workload.Running); w.Owner != "beta" {

@@ -105,7 +105,7 @@ const run = "run job --host alpha -- sleep 100000"
 
 // advice types what errors and reasons suggest, in the situations in which they do.
 func advice(s *scene) {
-	for _, line := range []string{"show workload/none", "show host/none", "show plan/none", "group rm none", "operator remove none"} {
+	for _, line := range []string{"show service/none", "show host/none", "show plan/none", "rm group/none", "rm operator/none"} {
 		s.follows(line, func() string { return s.refusal(line) })
 	}
 	for i, line := range []string{"run job -- sleep 1", "rm job", "restore job --host beta --dir /var/tmp/job"} {

@@ -187,7 +187,7 @@ func deaths(s *scene) {
 	s.AwaitWorkload(s.t, "db", "alpha has a point of db", func(w api.Workload) bool {
 		return w.Newest != nil && slices.Contains(w.Newest.Hosts, "alpha")
 	})
-	s.shows("points db", "alpha")
+	s.shows("list points db", "alpha")
 
 	s.sleeper("job", "beta")
 	s.do("migrate job --to alpha --detach --probation 10s")

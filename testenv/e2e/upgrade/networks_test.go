@@ -30,8 +30,8 @@ func (f *fleet) keepsNetworksFromTheOld(t *testing.T) (routed func()) {
 	f.ask(t, present, strings.Fields(addNetwork)...)
 	f.ask(t, present, "run", "inside", "--host", "alpha", "--network", "inner", "--", "sleep", "9999")
 	if f.format < routes.Format {
-		if said := f.ask(t, present, "networks"); !strings.Contains(said, "older release") {
-			t.Errorf("drover networks does not name beta: %s", said)
+		if said := f.ask(t, present, "list", "networks"); !strings.Contains(said, "older release") {
+			t.Errorf("drover list networks does not name beta: %s", said)
 		}
 		f.refuses(t, errs.Unavailable, "run second --host beta --network inner -- sleep 9999", "upgrade")
 		f.refuses(t, errs.Unavailable, "migrate inside --to beta", "upgrade")

@@ -183,14 +183,14 @@ func (f *fleet) serves(t *testing.T) {
 }
 
 func (f *fleet) servesOne(t *testing.T, v version, tree string) {
-	for _, verb := range []string{"status", "hosts", "workloads", "migrations", "plans", "show workload/" + tree} {
+	for _, verb := range []string{"status", "list hosts", "list", "list moves", "list plans", "show service/" + tree} {
 		f.ask(t, v, strings.Fields(verb)...)
 	}
 	f.ask(t, v, "doctor", tree, "--to", f.other(f.owners(t)[tree]))
 	brief := "brief-" + tree
 	f.ask(t, v, "run", brief, "--host", "alpha", "--", "echo", "done")
 	f.AwaitState(t, brief, workload.Exited)
-	if shown := tell[api.Workload](t, f, v, "show", "workload/"+brief).Status.State; shown != workload.Exited {
+	if shown := tell[api.Workload](t, f, v, "show", "service/"+brief).Status.State; shown != workload.Exited {
 		t.Errorf("a workload that has ended is shown as %s", shown)
 	}
 	if out := f.ask(t, v, "logs", brief); out != "done\n" {

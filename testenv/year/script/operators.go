@@ -1,13 +1,15 @@
 package script
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // pace are the flags of whatever moves workloads.
-const pace = "--probation {300ms|300ms|1s} {||--mode cold|--mode auto} {|||--policy must-move|--fill running|--bandwidth 2MB|--tracker hash}"
+const pace = "--probation {300ms|300ms|1s} {||--mode cold|--fallback cold} {|||--policy must-move|--fill running|--bandwidth 2MB|--tracker hash}"
 
 // operators lists the verbs that change something, with their plausible mistakes: most are drawn without a look at the
 // state. DIR is a new directory, PLAN and MAINTENANCE are the newest of their kind, and CODE is one that health has.
-// The events have the spellings of the releases; see Respelled.
 var operators = []Event{
 	event(Procedure, "adopt", 4, "$A"),
 	event(Verb, "checkpoint", 6, "$W --dir DIR {||--final-state stopped}"),
@@ -41,21 +43,21 @@ var operators = []Event{
 	event(Procedure, "apply", 4, "definitions", "plan $W"),
 	event(Verb, "cordon", 4, "$H", "$H", "~$W ~~$W ~~~$W"),
 	event(Verb, "drain", 8, "$H "+pace+" {|--detach}", "$H {--at +1h|--start-within 2s --probation 300ms}"),
-	event(Verb, "group rm", 4, "pair"),
+	event(Verb, "rm group/pair", 4, ""),
 	event(Verb, "group set", 4, "pair --add job,$W {--apart host|--moving 1}"),
 	event(Verb, "host keep", 4, "$H backup-* {|--remove}"),
 	event(Verb, "host limit", 4, "$H {2MB|none}"),
-	event(Disaster, "host rm", 1, "$H").also("join", "token new"),
+	event(Disaster, "rm host", 1, "$H").also("join", "token new"),
 	event(Procedure, "host stopping", 3, "$H").also("host started"),
 	event(Verb, "label host", 4, "$H {rack=$N|rack-}"),
-	event(Verb, "label workload", 4, "$W {tier=$N|tier-}").also("label service"),
+	event(Verb, "label service", 4, "$W {tier=$N|tier-}"),
 	event(Verb, "maintain", 3, "$H --detach {--do patch --no-reboot|--do patch-and-reboot} {|--return|--restart-stale} "+pace,
 		"$H --do patch-firmware --probation 300ms"),
 	event(Verb, "maintenance cancel", 4, "MAINTENANCE"),
 	event(Verb, "maintenance pause", 4, "MAINTENANCE"),
 	event(Verb, "maintenance resume", 4, "MAINTENANCE {|--skip|--again}"),
 	event(Verb, "network add", 3, "spare 10.66.0.0/24 {|--announce table}", "spare 10.88.0.0/16"), // podman's range
-	event(Verb, "network rm", 3, "spare"),
+	event(Verb, "rm network/spare", 3, ""),
 	event(Procedure, "ok-to-stop", 6, "$H {drained|drained|cordoned}"),
 	event(Verb, "plan cancel", 4, "PLAN"),
 	event(Verb, "plan limit", 4, "{1|none}"),
@@ -71,21 +73,19 @@ var operators = []Event{
 	event(Verb, "cluster backup", 4, "DIR", "--every 1m", "--stop"),
 	event(Disaster, "cluster rebuild", 1, ""),
 	event(Verb, "cluster recovery-key", 4, "/root/recovery.key"),
-	event(Disaster, "cluster remove", 1, "$C").also("join", "token new"),
+	event(Disaster, "rm coordinator", 1, "$C").also("join", "token new"),
 	event(Disaster, "cluster restore", 2, "$D"),
 	event(Procedure, "cluster rotate-keys", 3, "{points|points|cancelled}"),
 	event(Verb, "cluster unmanaged", 4, "{warn|refuse}"),
-	event(Verb, "operator remove", 4, "alice"),
+	event(Verb, "rm operator/alice", 4, ""),
 	event(Verb, "operator set", 4, "alice --key /root/alice.pub --role {viewer|mover|admin|pods}"),
 	event(Disaster, "take-over", 1, "").also("cluster init"),
 }
 
 // ReadOnly lists the verbs that change nothing in a cluster.
 var ReadOnly = []string{
-	"completion", "config check", "config sample", "discover", "doctor", "drills", "explain", "groups", "health", "help",
-	"hosts", "logs", "maintenance list", "maintenance show", "maintenance watch", "metrics", "migrations", "networks", "notify",
-	"operator list", "plan show", "plan watch", "plans", "points", "points cp", "points ls", "prove", "show", "status",
-	"top", "unknown", "version", "watch", "workloads",
+	"completion", "config check", "config sample", "discover", "doctor", "explain", "health", "help", "logs", "metrics",
+	"notify", "points cp", "points ls", "prove", "show", "status", "top", "unknown", "version", "watch",
 	"list", "list drills", "list groups", "list hosts", "list maintenances", "list moves", "list networks", "list operators",
 	"list plans", "list points", "list services",
 }
@@ -97,7 +97,11 @@ var Apart = []string{"coordinator", "worker", "dev", "web"}
 // Drawn returns the verbs that events type.
 func Drawn() (verbs []string) {
 	for _, e := range operators {
-		verbs = append(append(verbs, e.Name), e.Also...)
+		verb := e.Name
+		if strings.HasPrefix(verb, "rm ") { // the rest says what is removed
+			verb = "rm"
+		}
+		verbs = append(append(verbs, verb), e.Also...)
 	}
 	slices.Sort(verbs)
 	return slices.Compact(verbs)

@@ -166,15 +166,3 @@ func TestACommandForASetNamesItsMembers(t *testing.T) {
 		}
 	}
 }
-
-func TestACommandIsRespelledWordByWord(t *testing.T) {
-	for old, want := range map[string]string{
-		"host,rm,alpha":                      "rm,host/alpha",
-		"drain,alpha,--mode,auto,--detach":   "drain,alpha,--fallback,cold,--detach",
-		"recover,db,--reason,host rm failed": "recover,db,--reason,host rm failed",
-	} {
-		if got := strings.Join(Respelled(strings.Split(old, ",")), ","); got != want {
-			t.Errorf("%s becomes %s, want %s", old, got, want)
-		}
-	}
-}

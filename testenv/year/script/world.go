@@ -23,7 +23,7 @@ var world = []Event{
 	event(Fault, "killed-daemon", 10, "{$H|$H|$H|$C}"),
 	event(Disaster, Upgrade, 2, ""),
 	event(Procedure, "port-handover", 4, ""),
-	event(Procedure, "mover", 5, "migrate $W --to ~$W --probation 300ms {|--mode cold|--mode auto}", "drain $H --mode cold", "restart $W"),
+	event(Procedure, "mover", 5, "migrate $W --to ~$W --probation 300ms {|--mode cold|--fallback cold}", "drain $H --mode cold", "restart $W"),
 }
 
 // Upgrade is the event that installs the present drover on all hosts in turn. A script whose first step it is begins with

@@ -35,7 +35,7 @@
 // 5 s of copying and 5 s of sending.
 //
 // A tree that has not changed then sends little more than its addresses. `drover show host/NAME` lists the cache.
-// `drover show migration/ID --json` reports pages_kept and pages_found.
+// `drover show move/ID --json` reports pages_kept and pages_found.
 //
 //   - The cache counts as free memory and stays within store_memory. A reservation that needs the room evicts the
 //     oldest entries. The cache is dropped when the host has less than 512 MiB free.

@@ -275,7 +275,7 @@ func (h *history) pin(dir string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.ContainsFunc(h.k.older, func(p workerapi.Point) bool { return p.Dir == dir }) {
-		return nil, errs.New(errs.Conflict, "the restore point in %s has been removed", dir).WithNext("choose another one: drover points")
+		return nil, errs.New(errs.Conflict, "the restore point in %s has been removed", dir).WithNext("choose another one: drover list points")
 	}
 	h.pins[dir]++
 	return func() {

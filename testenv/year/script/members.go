@@ -2,24 +2,7 @@ package script
 
 import (
 	"slices"
-	"strings"
 )
-
-// newer replaces the spellings of the releases by those of the help.
-var newer = strings.NewReplacer(
-	"\nhost\nrm\n", "\nrm\nhost/",
-	"\ncluster\nremove\n", "\nrm\ncoordinator/",
-	"\nnetwork\nrm\n", "\nrm\nnetwork/",
-	"\ngroup\nrm\n", "\nrm\ngroup/",
-	"\noperator\nremove\n", "\nrm\noperator/",
-	"\nlabel\nworkload\n", "\nlabel\nservice\n",
-	"\n--mode\nauto", "\n--fallback\ncold",
-)
-
-// Respelled returns the same command as the help spells it.
-func Respelled(args []string) []string {
-	return strings.Split(newer.Replace("\n"+strings.Join(args, "\n")), "\n")[1:]
-}
 
 // members has the workloads of each name for a set. shop is the compose project.
 var members = map[string][]string{"set/web": {"web", "store"}, "set/shop": {"box"}, "shop": {"box"}}
