@@ -130,8 +130,7 @@ func (f recoveryKeyFlag) load(a *app) (*recoverykey.Key, error) {
 	return &key, err
 }
 
-// warnOfNoRecoveryKey warns if restore points could not be decrypted after the loss of all coordinators. Coordinators
-// of older releases cannot have a recovery key.
+// warnOfNoRecoveryKey warns if restore points could not be decrypted after the loss of all coordinators.
 func (a *app) warnOfNoRecoveryKey(ctx context.Context, c *cluster) {
 	if st, err := c.Cluster(ctx); err == nil && render.Cluster(st).LacksRecoveryKey() {
 		a.Say("%s", render.NoRecoveryKey)

@@ -126,7 +126,7 @@ func (f *portsFlag) Set(text string) error {
 
 // printTransit names the connections that still need drained hosts, and says that new ones must go elsewhere.
 func (a *app) printTransit(ctx context.Context, c *cluster, hosts []string) {
-	if networks, _ := c.Networks(ctx); len(networks) == 0 { // an older release has none
+	if networks, _ := c.Networks(ctx); len(networks) == 0 {
 		return
 	}
 	if all, _ := c.Workloads(ctx); slices.ContainsFunc(all, func(w api.Workload) bool { return len(w.Spec.Publish) > 0 }) {

@@ -204,11 +204,8 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	sets := map[string][]int{} // indexes into chosen; a workload that is in no set has an entry of its own
 	for i, w := range chosen {
 		results = append(results, render.RecoveryResult{Name: w.Name})
-		if key := cmp.Or(w.Labels[api.SetLabel], "/"+w.Name); w.Spec.Address != "" { // an older leader takes them one by one, and the others may use it
-			sets[key] = slices.Insert(sets[key], 0, i)
-		} else {
-			sets[key] = append(sets[key], i)
-		}
+		key := cmp.Or(w.Labels[api.SetLabel], "/"+w.Name)
+		sets[key] = append(sets[key], i)
 	}
 	slots := make(chan struct{}, recoverAtOnce)
 	var work sync.WaitGroup

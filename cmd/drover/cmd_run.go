@@ -88,9 +88,6 @@ func (a *app) cmdRun() *cobra.Command {
 			}
 			w.Status.Notes = notes
 		}
-		if spec.SeesMounts() && !w.Status.Spec.SeesMounts() {
-			a.Say("note: an older release of drover has started it: it sees its host's root file system alone, without what is mounted there")
-		}
 		for _, note := range w.Status.Notes {
 			a.Say("note: %s", note)
 		}

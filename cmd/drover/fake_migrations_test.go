@@ -194,6 +194,7 @@ func (f *fake) WatchMigration(ctx context.Context, id migration.ID, tell func(ap
 		}
 	case "broken":
 		m.Reason, m.Next = "restore on beta: libc-2.41.so differs", "install the same libc on beta"
+		m.Reasons = []reason.Reason{{Text: m.Reason, Command: m.Next}}
 		path = []migration.Phase{migration.Aborted, migration.RolledBack}
 	default:
 		m.Progress.Rounds = []workerapi.Round{

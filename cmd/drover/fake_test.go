@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -15,13 +16,14 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
 // fake is a cluster in memory: hosts alpha, beta, a cordoned gamma and a silent delta; workloads web, broken, slow, late and an ill one on
 // alpha, and lost on delta. Moving web succeeds, moving broken is rolled back, slow copies until it is aborted, late is decided before an abort comes.
 type fake struct {
-	api.Coordinator // calls that no script makes are nil and would panic
+	api.Coordinator // refuses the calls that the fake lacks
 	signs           string
 
 	mu         sync.Mutex
@@ -41,14 +43,15 @@ var longAgo = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func newFake(signs string) *fake {
 	f := &fake{signs: signs, workloads: map[string]api.Workload{}, hosts: map[string]api.Host{}, plans: map[string]api.Plan{}, aborted: make(chan struct{}), watched: make(chan struct{})}
+	f.Coordinator = api.NewClient(&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "the fake lacks this call")}})
 	for i, name := range []string{"alpha", "beta", "gamma"} {
 		f.hosts[name] = api.Host{
 			Name: name, Address: fmt.Sprintf("10.0.0.%d:7202", i+1), State: "up", Cordoned: name == "gamma", Joined: longAgo, LastSeen: time.Now(),
 			Facts: workerapi.HostFacts{Name: name, CPUs: 4, CertificateUntil: time.Now().Add(time.Duration(i*i*5-1)*time.Hour + time.Minute/2), // alpha's have expired, gamma's are good
-				MemoryTotal: 8e9, MemoryFree: 6e9, Engine: engine.Features{Engine: "criu", Version: "4.2.1", Kernel: "6.12.0", SoftDirty: true}},
+				Tracker: "hash", MemoryTotal: 8e9, MemoryFree: 6e9, Engine: engine.Features{Engine: "criu", Version: "4.2.1", Kernel: "6.12.0", SoftDirty: true}},
 		}
 	}
-	beta := f.hosts["beta"] // the others have workers of an older release
+	beta := f.hosts["beta"]
 	beta.Facts.Tracker, beta.Facts.KernelLacks = "softdirty", []workerapi.KernelFeature{{Name: "tcx", Since: "6.6", Cost: "a filter"}}
 	f.hosts["beta"] = beta
 	f.explain()

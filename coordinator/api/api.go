@@ -116,8 +116,6 @@ type Removal struct {
 	Files []Directory `json:"files,omitempty"` // volume directories that were kept
 	// Unheard lists unreachable hosts that still have remains of the workload.
 	Unheard []string `json:"unheard,omitempty"`
-	// Rearmed lists the earlier hosts of an adopted service, which may start it again. Only release 0.2.0 rearms them.
-	Rearmed []string `json:"rearmed,omitempty"`
 	// Unit is the systemd unit of an adopted service that has run on other hosts. Those hosts cannot start the unit until
 	// Calls.Rearm allows it.
 	Unit string `json:"unit,omitempty"`

@@ -7,7 +7,7 @@ import (
 )
 
 // Pause says where the pause of a live move went: it lists the longest steps on each host. A list is empty if the host's
-// worker is of a release before 0.4.0, or has restarted during the move.
+// worker has restarted during the move.
 type Pause struct {
 	Source []workerapi.PauseStep `json:"source,omitempty"`
 	Target []workerapi.PauseStep `json:"target,omitempty"`

@@ -9,7 +9,7 @@ import (
 	"drover/internal/rpc/call"
 )
 
-// specOnce asks for a list of workloads whose statuses do not repeat their specs. An older release ignores it.
+// specOnce asks for a list of workloads whose statuses do not repeat their specs.
 const specOnce = "spec-once"
 
 // briefWorkload encodes a Workload without Status.Spec: the nil Spec of briefStatus hides the embedded one.

@@ -45,9 +45,7 @@ func (o order) target() string { return cmp.Or(o.field("to"), "anywhere") }
 // options returns the options of a single move, with the mode that the form has chosen.
 func (o order) options() workerapi.MoveOptions {
 	m := o.moves
-	if m.Mode = cmp.Or(migration.Mode(o.field("mode")), m.Mode); m.Mode == migration.Live {
-		m.Mode = "" // which older coordinators understand too
-	}
+	m.Mode = cmp.Or(migration.Mode(o.field("mode")), m.Mode)
 	return m
 }
 

@@ -20,7 +20,7 @@ type HostFacts struct {
 	Name        string          `json:"name"`
 	Address     string          `json:"address"`          // host:port of its worker
 	Version     string          `json:"version"`          // drover's
-	Format      int             `json:"format,omitempty"` // its protocol.Current; 0 in the first release
+	Format      int             `json:"format,omitempty"` // its protocol.Current
 	Engine      engine.Features `json:"engine"`
 	Boot        string          `json:"boot"` // boot id; if it changes, every tree is gone
 	CPUs        int             `json:"cpus"`
@@ -53,8 +53,7 @@ type HostFacts struct {
 	Routes routes.Version `json:"routes,omitzero"`
 	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
 	Problems []reason.Reason `json:"problems,omitempty"`
-	// Tracker is the tracker that the host uses unless a move names another. KernelLacks lists what its kernel lacks. Both
-	// are empty for a worker of 0.3.0 or earlier.
+	// Tracker is the tracker that the host uses unless a move names another. KernelLacks lists what its kernel lacks.
 	Tracker     string          `json:"tracker,omitempty"`
 	KernelLacks []KernelFeature `json:"kernel_lacks,omitempty"`
 }

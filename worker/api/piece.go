@@ -10,7 +10,7 @@ import (
 // Piece is a part of a workload's output, as LogOptions.Pieces asks for it.
 type Piece struct {
 	Stream string // "stdout" or "stderr"; "" marks a note to the reader
-	// At is the offset of Data in the stream, which stays valid when the workload moves. It is -1 from older hosts.
+	// At is the offset of Data in the stream, which stays valid when the workload moves.
 	At   int64
 	Data []byte
 }

@@ -81,7 +81,7 @@ func (s Script) Steps() (n int) {
 	return n
 }
 
-var stepLine = regexp.MustCompile(`^(\S+) ([a-z -]+):([^\[]*)(?:\[ctrl-C (\S+)\] ?)?(\[twice\] ?)?(?:\[by (\w+)\])?$`)
+var stepLine = regexp.MustCompile(`^(\S+) ([a-z /-]+):([^\[]*)(?:\[ctrl-C (\S+)\] ?)?(\[twice\] ?)?(?:\[by (\w+)\])?$`)
 
 // Parse reads a script. It ignores indentation, empty lines and those that begin with #.
 func Parse(text string) (s Script, err error) {

@@ -27,7 +27,7 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 		return err
 	}
 	m.Copies = len(h.copied) > 0
-	unfit, err := unfitNodes(ctx, h.drover, m.Copies, all...)
+	unfit, err := unfitNodes(ctx, h.drover, all...)
 	if err != nil {
 		return err
 	}

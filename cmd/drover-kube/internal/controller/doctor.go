@@ -53,7 +53,7 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, specs [
 	if err != nil {
 		return nil, unasked(err)
 	}
-	if to, err = c.someTarget(ctx, drover, p, to, len(specs[0].Pod.Copies) > 0); err != nil {
+	if to, err = c.someTarget(ctx, drover, p, to); err != nil {
 		return nil, err
 	}
 	for _, spec := range specs {
@@ -73,12 +73,12 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, specs [
 }
 
 // someTarget returns a node that is open to a pod: to, unless that is "".
-func (c *Controller) someTarget(ctx context.Context, drover api.Calls, p *core.Pod, to string, copies bool) (string, error) {
+func (c *Controller) someTarget(ctx context.Context, drover api.Calls, p *core.Pod, to string) (string, error) {
 	nodes, err := c.nodes(ctx)
 	if err != nil {
 		return "", err
 	}
-	unfit, err := unfitNodes(ctx, drover, copies, nodes...)
+	unfit, err := unfitNodes(ctx, drover, nodes...)
 	if err != nil {
 		return "", err
 	}

@@ -27,12 +27,8 @@ func (c *Controller) nodes(ctx context.Context) ([]core.Node, error) {
 	return list.Items, nil
 }
 
-// copiesFormat is the first format whose workers copy claims.
-const copiesFormat = 9
-
-// unfitNodes returns those of the nodes that can neither give nor take a pod now, with the reasons. copies says
-// that the pod has claims to copy.
-func unfitNodes(ctx context.Context, drover api.Calls, copies bool, nodes ...core.Node) (map[string]string, error) {
+// unfitNodes returns those of the nodes that can neither give nor take a pod now, with the reasons.
+func unfitNodes(ctx context.Context, drover api.Calls, nodes ...core.Node) (map[string]string, error) {
 	hosts, err := drover.Hosts(ctx)
 	if err != nil {
 		return nil, err
@@ -49,8 +45,6 @@ func unfitNodes(ctx context.Context, drover api.Calls, copies bool, nodes ...cor
 			unfit[n.Name] = "has a worker that does not answer"
 		case !h.Facts.Pods:
 			unfit[n.Name] = notSetUp
-		case copies && h.Facts.Format < copiesFormat:
-			unfit[n.Name] = "has a release of drover that cannot copy claims"
 		case h.Cordoned:
 			unfit[n.Name] = "is cordoned in drover"
 		}
@@ -94,7 +88,7 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 		if node == nil {
 			return decide.Place{Unfit: "is gone"}, err
 		}
-		unfit, err := unfitNodes(ctx, h.drover, pods.Read[pods.Arrival](h.New, pods.ArrivalNote).Copies, *node)
+		unfit, err := unfitNodes(ctx, h.drover, *node)
 		p.Unfit, p.Young = unfit[node.Name], h.isYoung(node) && isUnprepared(unfit[node.Name])
 		return p, err
 	}

@@ -20,15 +20,12 @@ type (
 	TakenOver api.TakenOver
 )
 
-// RecoveryKeyFormat is the first format of the record that holds a recovery key.
-const RecoveryKeyFormat = 5
-
 // NoRecoveryKey is the warning for a cluster without a recovery key.
 const NoRecoveryKey = "this cluster has no recovery key, so its restore points are lost with its coordinators; make one: drover cluster recovery-key FILE"
 
-// LacksRecoveryKey reports whether the cluster could have a recovery key and has none. Only a leader says which it has.
+// LacksRecoveryKey reports whether the cluster has no recovery key. Only a leader says which it has.
 func (v Cluster) LacksRecoveryKey() bool {
-	return v.Leader != "" && v.Format >= RecoveryKeyFormat && v.RecoveryKey == ""
+	return v.Leader != "" && v.RecoveryKey == ""
 }
 
 // preparation shows what the cluster has for the loss of its coordinators.

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -160,8 +159,7 @@ func writeKernel(w io.Writer, f workerapi.HostFacts) {
 		return chosen != name
 	})
 	if f.Engine.Unfit == "" {
-		tracker := cmp.Or(f.Tracker, usable[0]) // an older worker names none
-		Fact(w, "tracker", strings.TrimSuffix(tracker+": "+workerapi.TrackerCost(tracker), ": "))
+		Fact(w, "tracker", strings.TrimSuffix(f.Tracker+": "+workerapi.TrackerCost(f.Tracker), ": "))
 	}
 	Fact(w, "trackers", strings.Join(usable, ", "))
 	for _, missing := range f.Engine.Missing {

@@ -165,11 +165,7 @@ func leftToCRIU(p workerapi.Progress) string {
 
 // reasons writes what the migration waits for, and why its verdict is what it is.
 func (v Migration) reasons(w io.Writer) {
-	reasons := v.Reasons
-	if len(reasons) == 0 { // an older coordinator gives none
-		reasons = []reason.Reason{{Text: v.Reason, Command: v.Next}}
-	}
-	for _, r := range reasons {
+	for _, r := range v.Reasons {
 		if !r.Waits() {
 			r.Since = time.Time{} // the table of phases has it
 		}

@@ -56,7 +56,7 @@ func StateOf(l api.Workload) string {
 	return l.Status.State.Text(l.Status.End)
 }
 
-// ExitOf formats how a tree has exited, whether or not another follows. An older worker reports no cause.
+// ExitOf formats how a tree has exited, whether or not another follows. The record of an early release has no cause.
 func ExitOf(s workload.Status) string {
 	switch {
 	case s.End != nil:
@@ -158,9 +158,6 @@ func (v Workload) WriteText(w io.Writer) {
 		Fact(w, "pid", fmt.Sprint(s.Pid))
 		Fact(w, "uses", fmt.Sprintf("%s, %s, %s, %d%% CPU", Plural(s.Processes, "process"), Plural(s.Threads, "thread"), BytesOf(s.RSS), s.CPU))
 	}
-	if len(l.Reasons) == 0 { // an older coordinator gives none
-		Fact(w, "trouble", s.Trouble)
-	}
 	detail(w, "cgroup", s.Cgroup)
 	Fact(w, "started", Clock(s.Started))
 	Fact(w, "exited", Clock(s.Exited))
@@ -214,9 +211,6 @@ func (v Removed) WriteText(w io.Writer) {
 	}
 	if v.Address != "" {
 		fmt.Fprintf(w, "its host has the address %s until the next boot; add it to that host's network configuration\n", v.Address)
-	}
-	for _, host := range v.Rearmed {
-		fmt.Fprintf(w, "its unit can start again on %s, also at boot; if it is to run elsewhere, disable it there\n", host)
 	}
 	if v.Unit != "" {
 		fmt.Fprintf(w, "the hosts that it has left cannot start %s; to change that: drover rearm %s --host HOST\n", v.Unit, workload.ShellWord(v.Unit))

@@ -112,7 +112,7 @@ func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 			render.Maintenance(m).WriteText(&text)
 		}
 	default:
-		if v, err := f.Find(ctx, c, of.String()); err == nil {
+		if v, err := f.Find(ctx, c, render.KindWord(of.Kind)+"/"+of.Name); err == nil {
 			v.WriteText(&text)
 		}
 	}
@@ -128,8 +128,8 @@ func (f *Feed) about(ctx context.Context, c api.Coordinator, of api.Subject) str
 	if err != nil {
 		return err.Error()
 	}
-	if o.Details == nil { // the leader is of an older release
-		o.Details = &api.Details{Members: []api.WorkloadRow{{Name: of.Name}}}
+	if o.Details == nil { // it is gone
+		return ""
 	}
 	var text strings.Builder
 	if of.Kind == api.KindSet {

@@ -44,7 +44,7 @@ func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
 			WithNext("the coordinators have the key as long as they know the service; otherwise the recovery key opens it: see drover take-over --help")
 	case key.For(id) == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted by another key than the service's").
-			WithNext("choose a point of this service: drover points; a service that was removed has taken its key along")
+			WithNext("choose a point of this service: drover list points; a service that was removed has taken its key along")
 	}
 	return key.For(id), nil
 }

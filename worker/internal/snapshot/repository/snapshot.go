@@ -244,7 +244,7 @@ type body struct {
 func (r *Repository) openBody(ctx context.Context, k *key, s Snapshot) (body, error) {
 	if s.Key != k.id {
 		return body{}, errs.New(errs.Refused, "it is encrypted by another key than the service's").
-			WithNext("choose a point of this service: drover points; a service that was removed has taken its key along")
+			WithNext("choose a point of this service: drover list points; a service that was removed has taken its key along")
 	}
 	head, sealed, err := r.sealedBody(ctx, s)
 	if err != nil {
