@@ -93,6 +93,9 @@ func (f *Finder) Find(ctx context.Context) (api.Coordinator, error) {
 	case failed != nil:
 		return nil, notFound(failed)
 	}
+	if err := found.Cluster.LeaderTooOld(); err != nil {
+		return nil, err
+	}
 	return f.reach(found.from), nil
 }
 

@@ -68,8 +68,8 @@ func newCluster(t *testing.T, coordinators int) *cluster {
 	return newClusterOf(t, coordinators, protocol.Current)
 }
 
-// newClusterOf makes a cluster whose first coordinator reads the record up to that format.
-func newClusterOf(t *testing.T, coordinators, reads int) *cluster {
+// newClusterOf makes a cluster whose first coordinator speaks that protocol, which becomes its level.
+func newClusterOf(t *testing.T, coordinators, speaks int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: transfertest.NewNetwork(), world: newWorld(t), coordinators: map[string]*member{}, log: slog.New(slog.DiscardHandler)}
 	if os.Getenv("DROVER_TEST_LOG") != "" {
@@ -86,7 +86,7 @@ func newClusterOf(t *testing.T, coordinators, reads int) *cluster {
 	c.pool = link.NewPoolFor(c.operator(c.authority.Trust()), link.WithDial(c.net.From("desk")))
 	c.start(Config{
 		Name: "c1", Identity: must(c.authority.NewIdentity(pki.Coordinator("c1"), 24*time.Hour))(t), Authority: c.authority,
-		Reads: reads, Bootstrap: true, Cluster: "test", FirstOperator: &api.Operator{Name: "ada", Key: pki.Format(key.PublicKey()), Role: "admin"},
+		Protocol: speaks, Bootstrap: true, Cluster: "test", FirstOperator: &api.Operator{Name: "ada", Key: pki.Format(key.PublicKey()), Role: "admin"},
 	})
 	c.waitFor("c1 leads", func() bool { return c.coordinators["c1"].lead.Load() != nil && c.api("c1") != nil && c.named("c1") })
 	for _, name := range []string{"c2", "c3", "c4", "c5"}[:coordinators-1] {
@@ -200,14 +200,6 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 	links := link.NewServer(id, link.Options{Log: c.log})
 	calls := workerapi.NewHandler(h.served())
 	server := &http.Server{ConnContext: link.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Like a worker of 0.3.0, the fake restores the members of a set only one by one.
-		if strings.HasPrefix(r.URL.Path, "/v1/sets/") || h.older && (strings.HasSuffix(r.URL.Path, "/withdraw") || strings.HasSuffix(r.URL.Path, "/probe")) {
-			http.NotFound(w, r)
-			return
-		}
-		if h.older && refusesPieces(w, r) {
-			return
-		}
 		if r.URL.Path == workerapi.DirectionsPath {
 			h.world.mu.Lock()
 			defer h.world.mu.Unlock()

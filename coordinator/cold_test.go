@@ -1,32 +1,25 @@
 package coordinator
 
 import (
-	"strings"
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 
-func TestADrainMovesColdOnlyWhatItMustAndNotToAnOlderHost(t *testing.T) {
+func TestADrainMovesColdOnlyWhatItMust(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha").objects = []workerapi.Finding{{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "a ring"}}
 		c.addHost("beta")
-		c.addHost("old").older = true
-		c.waitFor("old is known as such", func() bool { return c.leader().lead.Load().fleet.Report("old").Facts.Format == 0 })
 		c.run("redis", "alpha")
 		auto := workerapi.MoveOptions{Mode: migration.Auto}
-		_, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "redis", To: "old", Options: auto})
-		if err == nil || errs.KindOf(err) != errs.Refused || !strings.Contains(err.Error(), "older release") {
-			t.Errorf("to an older host: %v", err)
-		}
 		p := c.ends(must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha", Options: auto}))(t).Plan)
 		if m := c.finish(p.Items[0].Migration); p.State != api.PlanDone || m.Target != "beta" || !m.Options.IsCold() {
 			t.Errorf("the drain ended %s, by a move to %s with %+v", p.State, m.Target, m.Options)
 		}
-		if m := c.migrate("redis", "old", auto); m.Options.Mode != "" {
+		c.addHost("gamma")
+		if m := c.migrate("redis", "gamma", auto); m.Options.Mode != "" {
 			t.Errorf("what can move live is recorded as %q", m.Options.Mode)
 		}
 	})

@@ -53,7 +53,7 @@ type Config struct {
 	// RecoveryKey, if not "", becomes the cluster's unless the record has one.
 	RecoveryKey recoverykey.Public
 
-	Reads     int                                                   // the newest format of the record that it reads; 0 is protocol.Current; for tests
+	Protocol  int                                                   // the one that it speaks; 0 is protocol.Current; for tests
 	Dial      link.DialFunc                                         // nil is TCP
 	Heartbeat time.Duration                                         // see consensus.Config
 	Workers   func(pool *link.Pool, h record.Host) workerapi.Worker // nil reaches the host over the pool; for tests
@@ -89,15 +89,15 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = link.DialTCP
 	}
-	if cfg.Reads == 0 {
-		cfg.Reads = protocol.Current
+	if cfg.Protocol == 0 {
+		cfg.Protocol = protocol.Current
 	}
 	c := &Coordinator{cfg: cfg, node: &base.Node{
 		Name: cfg.Name, Log: cfg.Log.With("coordinator", cfg.Name), Dial: cfg.Dial,
 		Pool: link.NewPool(cfg.Identity, link.WithDial(cfg.Dial)),
 	}}
 	c.members = members.New(c.node, members.Config{
-		Advertise: cfg.Advertise, Peers: cfg.Peers, Witness: cfg.Witness, Reads: cfg.Reads, ReplacedFile: cfg.replacedFile(),
+		Advertise: cfg.Advertise, Peers: cfg.Peers, Witness: cfg.Witness, Protocol: cfg.Protocol, ReplacedFile: cfg.replacedFile(),
 		DataDir: cfg.DataDir, Identity: cfg.Identity, SaveIdentity: cfg.SaveIdentity,
 		Authority: cfg.Authority, NextAuthority: cfg.NextAuthority, SaveAuthorities: cfg.SaveAuthorities,
 	})
@@ -196,7 +196,7 @@ func (c *Coordinator) listen() (net.Listener, error) {
 }
 
 func (c *Coordinator) found(ctx context.Context) error {
-	return c.node.FoundAt(ctx, c.cfg.Reads, record.Found{
+	return c.node.Found(ctx, c.cfg.Protocol, record.Found{
 		Cluster: c.cfg.Cluster, Name: c.cfg.Name, Address: c.cfg.Advertise, Operator: c.cfg.FirstOperator, RefuseUnmanaged: true,
 	})
 }

@@ -34,7 +34,7 @@ func TestTheActivityHasEachExecButNoArgument(t *testing.T) {
 		c.addHost("beta")
 		c.run("redis", "alpha")
 		c.waitFor("the record has the newest format", func() (has bool) {
-			c.leader().node.Read(func(s *record.State) { has = s.FormatNow() >= 4 })
+			c.leader().node.Read(func(s *record.State) { has = s.Level() >= 4 })
 			return has
 		})
 		bob, _, hangUp := c.hire("bob", pki.LevelOperator)

@@ -5,12 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"drover/coordinator/internal/fleet"
 	"drover/internal/errs"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -76,17 +74,4 @@ func (h *fakeWorker) Logs(ctx context.Context, name string, opts workerapi.LogOp
 		case <-time.After(7 * time.Millisecond):
 		}
 	}
-}
-
-// refusesPieces answers as a worker of the first release if it is asked for pieces of output.
-func refusesPieces(w http.ResponseWriter, r *http.Request) bool {
-	body, err := io.ReadAll(r.Body)
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	for _, field := range []string{"pieces", "from"} {
-		if err == nil && bytes.Contains(body, []byte(`"`+field+`":`)) && bytes.HasSuffix([]byte(r.URL.Path), []byte("/logs")) {
-			rpc.WriteError(w, errs.New(errs.Invalid, "request: json: unknown field %q", field))
-			return true
-		}
-	}
-	return false
 }

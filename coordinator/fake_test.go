@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -166,7 +167,7 @@ type fakeWorker struct {
 	spent      map[string]migration.Epoch // by workload: orders of older epochs are out of date
 	failAt     workerapi.Step             // as a target: the session fails instead of reaching it
 	quiet      bool                       // sends no heartbeats
-	older      bool                       // is of the first release
+	protocol   int                        // 0 is protocol.Current
 	copied     string                     // boot id of a copy of the host, which speaks too; "" if there is none
 	bandwidth  int64                      // as the last heartbeat's answer said
 	forget     []string                   // likewise
@@ -219,9 +220,7 @@ func (h *fakeWorker) facts() workerapi.HostFacts {
 			f.MemoryFree -= h.points.memory
 		}
 	}
-	if !h.older {
-		f.Format = protocol.Current
-	}
+	f.Format = cmp.Or(h.protocol, protocol.Current)
 	return f
 }
 

@@ -128,7 +128,7 @@ func TestARecoveryOnAPersonsWordEndsThePromises(t *testing.T) {
 // keepRecoveryKeyApart gives the cluster a recovery key that none of its machines has.
 func (c *cluster) keepRecoveryKeyApart() {
 	c.t.Helper()
-	c.waitFor("the record has the present format", func() bool { return c.leader().node.Format() == protocol.Current })
+	c.waitFor("the record has the present format", func() bool { return c.leader().node.Level() == protocol.Current })
 	req := api.RecoveryKeyRequest{Key: must(recoverykey.New())(c.t).Public(), Apart: true}
 	if err := c.any().SetRecoveryKey(c.t.Context(), req); err != nil {
 		c.t.Fatal(err)

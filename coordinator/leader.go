@@ -154,10 +154,14 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 			return
 		}
 	}
+	if !c.members.AwaitPrevious(ctx) {
+		return
+	}
 	l := c.newLead(ctx, term)
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
-	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
+	leadMembers := func(ctx context.Context) { c.members.Lead(ctx, l.fleet.LastFacts) }
+	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
 		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()

@@ -198,9 +198,6 @@ func TestARebuildComparesLogsAsRaftDoes(t *testing.T) {
 			t.Errorf("a log that ends at %v is newer than one at %v: %v", theirs, own, !want)
 		}
 	}
-	if !newerLog(api.ClusterStatus{Index: 101}, own) {
-		t.Error("an older release's index does not count")
-	}
 }
 
 func TestARebuildCountsVotesAndSeesAnUnappliedLog(t *testing.T) {

@@ -87,7 +87,7 @@ func (c *cluster) upToNow(r *logReader, h *fakeWorker) {
 }
 
 func TestWhoFollowsOutputGoesAlongWithTheWorkload(t *testing.T) {
-	for what, pieces := range map[string]bool{"by pieces": true, "as older commands do": false} {
+	for what, pieces := range map[string]bool{"by pieces": true, "as plain text": false} {
 		t.Run(what, func(t *testing.T) {
 			inBubble(t, 3, func(t *testing.T, c *cluster) {
 				ctx, cancel := context.WithCancel(t.Context())
@@ -183,27 +183,6 @@ func TestWhoFollowsOutputHearsThatAnOlderCopyWasContinued(t *testing.T) {
 		})
 		seen := r.lines()
 		c.waitFor("the output comes from alpha", func() bool { return r.lines() > seen+10 && alpha.written("redis") > 0 })
-	})
-}
-
-func TestOutputOfAnOlderWorkerIsFollowedUntilTheWorkloadLeaves(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		alpha := c.addHost("alpha")
-		c.addHost("beta")
-		c.run("redis", "alpha")
-		alpha.older = true
-		r := c.follow(ctx, true)
-		c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
-		<-r.ended
-		if r.err != nil || len(r.notes) != 1 || !strings.Contains(r.notes[0], "redis is on beta, and alpha runs an older release") {
-			t.Errorf("it ended with %v and the notes %q", r.err, r.notes)
-		}
-		r.inOrder(t, r.output.String(), 1)
-		if r.lines() != alpha.written("redis") {
-			t.Errorf("%d lines were seen of %d", r.lines(), alpha.written("redis"))
-		}
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"drover/coordinator/api"
@@ -142,18 +141,6 @@ func TestAMaintenanceThatCannotWorkIsRefused(t *testing.T) {
 		if all := must(c.any().Maintenances(t.Context()))(t); len(all) != 0 {
 			t.Errorf("recorded: %+v", all)
 		}
-	})
-}
-
-func TestLabelsAndMaintenancesWaitForAllCoordinatorsToKnowThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newClusterOf(t, 1, 2)
-		defer c.close()
-		c.addHost("alpha")
-		_, err := c.any().Maintain(t.Context(), reboots("alpha"), false)
-		wantKind(t, "maintain", err, errs.Unavailable)
-		err = c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{"a": "b"}})
-		wantKind(t, "label", err, errs.Unavailable)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -148,7 +149,7 @@ func TestATokenIsGoodAtEveryCoordinatorAtOnce(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		for name, at := range c.coordinators {
 			key := must(pki.NewKey())(t)
-			if _, err := c.ask(at, api.JoinRequest{Name: "by-" + name, Role: pki.RoleWorker, Address: name + ":1", Key: pki.Format(key.PublicKey())}); err != nil {
+			if _, err := c.ask(at, api.JoinRequest{Name: "by-" + name, Role: pki.RoleWorker, Address: name + ":1", Reads: protocol.Current, Key: pki.Format(key.PublicKey())}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

@@ -32,8 +32,6 @@ const (
 	surveyWithin = 30 * time.Second // for a machine that is to answer
 	offWithin    = 3 * time.Second  // for one that is said to be off
 	surveyAtOnce = 256
-	// rebuildFormat is the first format of the record whose coordinators can be fenced.
-	rebuildFormat = 3
 )
 
 // RebuildOptions are an admin's instructions for Rebuild.
@@ -160,7 +158,7 @@ func (r *rebuild) apply(s *record.State, how record.Rebuilt, surveys map[string]
 	for name := range r.Hosts {
 		h := s.Hosts[name]
 		if h.Key = cmp.Or(surveys[name].Key, h.Key); h.Key == "" {
-			return nil, errs.New(errs.Refused, "host %s is off, or runs an older release of drover", name).WithNext("upgrade it, or leave out --host")
+			return nil, errs.New(errs.Refused, "host %s is off", name).WithNext("start it, or leave out --host")
 		}
 		s.Hosts[name] = h
 	}
@@ -188,7 +186,7 @@ func (r *rebuild) ask(ctx context.Context, who pki.Principal, address, path stri
 // checkCoordinators refuses unless the majority is lost and this record is the newest. It returns the others that run.
 func (r *rebuild) checkCoordinators(ctx context.Context, old *consensus.Offline) (running []record.Member, err error) {
 	s := r.state
-	if _, member := s.Members[r.self]; !member || s.FormatNow() < rebuildFormat {
+	if _, member := s.Members[r.self]; !member || !s.CanBeFenced() {
 		return nil, errs.New(errs.Refused, "%s was removed, or its record is of a release that cannot be fenced", r.self).
 			WithNext("bring back a majority of the coordinators")
 	}
@@ -238,11 +236,10 @@ func (r *rebuild) isMajority(others []record.Member, votes map[string]bool) bool
 	return 2*n > len(votes)
 }
 
-// newerLog reports whether a coordinator's log is more up to date than one that ends at own. An older release tells
-// only what it has applied.
+// newerLog reports whether a coordinator's log is more up to date than one that ends at own.
 func newerLog(st api.ClusterStatus, own consensus.Position) bool {
-	if len(st.Coordinators) == 0 || st.Coordinators[0].LogIndex == 0 {
-		return st.Index > own.Index
+	if len(st.Coordinators) == 0 {
+		return false
 	}
 	return consensus.Position{Term: st.Coordinators[0].LogTerm, Index: st.Coordinators[0].LogIndex}.After(own)
 }

@@ -29,7 +29,7 @@ func (c *cluster) rebuildAfter(missed func()) {
 	c.t.Helper()
 	c.waitFor("c3 has caught up", func() bool {
 		l, survivor := c.leader(), c.coordinators["c3"].node
-		return l != nil && survivor.Format() >= rebuildFormat && survivor.View().Index == l.node.View().Index
+		return l != nil && survivor.View().Index == l.node.View().Index
 	})
 	cfg, off := c.halt("c3")[0], []string{"c1", "c2"}
 	missed()

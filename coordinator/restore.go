@@ -44,7 +44,7 @@ func Restore(ctx context.Context, cfg Config, b Backup, admin *api.Operator, o R
 		return report, err
 	}
 	if admin != nil {
-		add, err := record.NewCommand("", time.Now(), o.By, s.FormatNow(), record.OperatorSet{Operator: *admin})
+		add, err := record.NewCommand("", time.Now(), o.By, s.Level(), record.OperatorSet{Operator: *admin})
 		if err = errors.Join(err, s.Apply(s.Index+1, add)); err != nil {
 			return report, err
 		}

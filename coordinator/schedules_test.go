@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/plan"
 	"drover/internal/errs"
 )
 
@@ -50,14 +49,4 @@ func TestAPausedScheduleBlocksNeitherDrainNorReturn(t *testing.T) {
 		c.succeeds(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))
 		c.succeeds(c.any().Return(ctx, api.ReturnRequest{Hosts: []string{"alpha"}}))
 	})
-}
-
-func TestAScheduleWaitsForCoordinatorsThatCanReadIt(t *testing.T) {
-	for text, since := range map[string]int{"": 1, "0 3 * * sat": 1, "0 3 * * sat-sun": 4, "0 3 * * 6 UTC": 4} {
-		for format := 1; format <= 4; format++ {
-			if err := plan.CheckFormat(api.PlanSpec{Cron: text}, format); (err == nil) != (format >= since) {
-				t.Errorf("%q in format %d: %v", text, format, err)
-			}
-		}
-	}
 }

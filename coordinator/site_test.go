@@ -89,7 +89,7 @@ func TestWhatMakesNoSenseInASite(t *testing.T) {
 
 func TestAWorkloadIsAskedWhereItRunsWhetherItWorks(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		alpha, _ := c.protected()
+		c.protected()
 		ask := func(all ...workerapi.Probe) (workerapi.ProbeReport, error) {
 			return c.any().Probe(t.Context(), "redis", api.Probing{Probes: all})
 		}
@@ -104,13 +104,6 @@ func TestAWorkloadIsAskedWhereItRunsWhetherItWorks(t *testing.T) {
 		}
 		if r := must(ask(port("6379")))(t); r.Error != "" || len(r.Probes) != 1 {
 			t.Errorf("with others: %+v", r)
-		}
-		alpha.older = true
-		_, err := ask()
-		alpha.older = false
-		wantKind(t, "an older host", err, errs.Refused)
-		if !strings.Contains(errs.NextOf(err), "upgrade drover on alpha") {
-			t.Errorf("it says %v → %s", err, errs.NextOf(err))
 		}
 		must(c.any().Unprotect(t.Context(), "redis"))(t)
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 func TestAWitnessVotesAndPassesOnWhatOnlyItHas(t *testing.T) {
@@ -36,7 +37,7 @@ func TestAWitnessVotesAndPassesOnWhatOnlyItHas(t *testing.T) {
 func TestARebuiltClusterStopsOldCoordinatorsAndTakesNewOnes(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		survivor, old := c.coordinators["c3"], c.coordinators["c1"]
-		c.waitFor("the format is raised", func() bool { return survivor.node.Format() >= rebuildFormat })
+		c.waitFor("it has the record", func() bool { return survivor.node.Level() == protocol.Current })
 		o := RebuildOptions{Off: []string{"c1", "c2"}, Reason: "fire"}
 		_, err := Rebuild(t.Context(), survivor.cfg, o)
 		wantKind(t, "while it runs", err, errs.Conflict)

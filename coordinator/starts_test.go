@@ -155,19 +155,6 @@ func TestALostAnswerIsAskedForAgainByWhoeverLeads(t *testing.T) {
 	}
 }
 
-func TestAWorkerOfTheFirstReleaseIsTakenAtItsWord(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		alpha, _ := c.endedOnBeta()
-		alpha.older = true
-		wantKind(t, "a refused restore", c.restore("alpha", noImages), errs.Refused)
-		c.stands(workload.Exited, "beta", "")
-		c.world.fail(fault{host: "alpha", call: "Restore"})
-		wantKind(t, "a lost one", c.restore("alpha", images), errs.Unavailable)
-		c.stands(workload.Starting, "alpha", "")
-		wantKind(t, "another one elsewhere, while nobody knows", c.restore("beta", images), errs.Conflict)
-	})
-}
-
 func TestAStartWhoseAnswerIsLostIsInTheRecordIfItRuns(t *testing.T) {
 	for after, want := range map[bool]workload.State{true: workload.Running, false: ""} {
 		inBubble(t, 1, func(t *testing.T, c *cluster) {

@@ -108,9 +108,9 @@ func TestARecordThatIsBehindItsHostsRecoversNothing(t *testing.T) {
 	})
 }
 
-func TestANewClusterNamesItsRecoveryKeyBeforeTheRecordHasIt(t *testing.T) {
+func TestAClusterTakesTheRecoveryKeyOfItsFounder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClusterOf(t, 1, 4) // this format keeps the key out of the record
+		c := newCluster(t, 1)
 		defer c.close()
 		cfg := c.halt("c1")[0]
 		cfg.RecoveryKey = must(recoverykey.New())(t).Public()

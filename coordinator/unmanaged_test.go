@@ -15,15 +15,11 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
 func (h *fakeWorker) Unmanaged(context.Context) ([]workerapi.Service, error) {
 	return call(h, "Unmanaged", func() ([]workerapi.Service, error) {
-		if h.older {
-			return nil, errs.New(errs.Unavailable, "%w", rpc.ErrUnknownCall)
-		}
 		return h.services, nil
 	})
 }
@@ -114,9 +110,9 @@ func TestAnUpgradedClusterOnlyNamesUnmanagedServices(t *testing.T) {
 		defer c.close()
 		old := c.coordinators["c1"]
 		old.stop()
-		old.cfg.Reads = protocol.Current
+		old.cfg.Protocol = protocol.Current
 		c.start(old.cfg)
-		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Format() == protocol.Current })
+		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Level() == protocol.Current })
 		c.withHosts("alpha", "beta")
 		c.startUnits("alpha", "db")
 		report := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)
@@ -133,9 +129,7 @@ func TestAHostThatCannotTellIsNotEmpty(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		ctx, alpha := t.Context(), []string{"alpha"}
 		c.withHosts("alpha", "beta")
-		c.world.mu.Lock()
-		c.world.hosts["alpha"].older = true
-		c.world.mu.Unlock()
+		c.speaks("alpha", protocol.Previous-1)
 		report := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))(t)
 		if c.succeeds(report, nil); reason.Find(report.Reasons, reason.ServicesUnknown).Code == "" {
 			t.Errorf("the drain says %+v", report)

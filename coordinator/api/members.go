@@ -4,10 +4,12 @@ import (
 	"time"
 
 	"drover/internal/crypto/recoverykey"
+	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -134,6 +136,8 @@ type HeartbeatReply struct {
 	// Succeeded has the epochs of the workloads of which the host stores only points of earlier epochs. It is to renew no
 	// lease of those.
 	Succeeded map[string]migration.Epoch `json:"succeeded,omitempty"`
+	// Level is the cluster's; see package protocol. A leader of protocol.Previous leaves it out.
+	Level int `json:"level,omitempty"`
 	// Pulses is set if the leader accepts pulses.
 	Pulses bool `json:"pulses,omitempty"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
@@ -178,4 +182,14 @@ type JoinReply struct {
 	Coordinators []string `json:"coordinators"`            // host:port
 	AuthorityKey string   `json:"authority_key,omitempty"` // coordinators only: the CA's private key, OpenSSH PEM
 	NextKey      string   `json:"next_key,omitempty"`      // coordinators only: the new key during a rotation
+}
+
+// LeaderTooOld returns an error that names the leader if this release cannot work with it.
+func (s ClusterStatus) LeaderTooOld() error {
+	for _, c := range s.Coordinators {
+		if c.Name == s.Leader && c.Healthy && c.Reads < protocol.Previous {
+			return errs.WrapAs(errs.Refused, protocol.TooOld("coordinator "+c.Name, c.Reads), "use the cluster")
+		}
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
+	"drover/internal/protocol"
 	"drover/transfer/transfertest"
 )
 
@@ -34,7 +35,7 @@ func three(b *testing.B) (network *transfertest.Network, nodes map[string]*Node)
 		nodes[name] = n
 	}
 	first := nodes["c1"]
-	if err := first.Found(b.Context(), record.Found{Cluster: "bench", Name: "c1", Address: "c1:1"}); err != nil {
+	if err := first.Found(b.Context(), protocol.Current, record.Found{Cluster: "bench", Name: "c1", Address: "c1:1"}); err != nil {
 		b.Fatal(err)
 	}
 	for _, name := range []string{"c2", "c3"} {

@@ -22,6 +22,8 @@ type fsm struct {
 	// outdated is set by the first command that this release does not know, or by stop. The state then stays as it is.
 	outdated error
 	stopped  chan struct{} // closed when outdated is set
+	// level is that of state. It can be read while the record is being read.
+	level atomic.Int64
 	// generation is that of state. No command changes it.
 	generation atomic.Uint64
 }
@@ -49,6 +51,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		}
 		return err
 	}
+	f.level.Store(int64(f.state.Level()))
 	f.changed.Broadcast()
 	return nil
 }
@@ -91,6 +94,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	defer f.mu.Unlock()
 	f.state = state
 	f.generation.Store(state.Generation())
+	f.level.Store(int64(state.Level()))
 	f.changed.Broadcast()
 	return nil
 }

@@ -62,7 +62,7 @@ func TestTheKeptRecordsHaveWhatTheirFormatAdded(t *testing.T) {
 					8: {"a network": w["routed"].Spec.Network == "inner" && !reflect.ValueOf(s.Routing).IsZero()},
 				} {
 					for what, has := range added {
-						if !has && format <= s.FormatNow() {
+						if !has && format <= s.Level() {
 							t.Errorf("the record lacks %s", what)
 						}
 					}

@@ -193,14 +193,9 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.transport.Close(), n.store.Close(), n.lock.Close())
 }
 
-// Found bootstraps a single-node cluster and writes the first command. It does nothing if the node already has a
-// record.
-func (n *Node) Found(ctx context.Context, f record.Found) error {
-	return n.FoundAt(ctx, 1, f)
-}
-
-// FoundAt is Found for a record that begins at a format, so that f keeps its fields of that format.
-func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
+// Found bootstraps a single-node cluster at a level, and writes the first command. It does nothing if the node already
+// has a record.
+func (n *Node) Found(ctx context.Context, level int, f record.Found) error {
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.Name), Address: n.self.raft()}}}
 	if err := n.endCatchUp(); err != nil {
 		return err
@@ -212,7 +207,7 @@ func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
 		if n.cluster() != "" {
 			return nil
 		}
-		if err := n.begin(ctx, format, f); err == nil || errs.KindOf(err) == errs.Conflict {
+		if err := n.begin(ctx, level, f); err == nil || errs.KindOf(err) == errs.Conflict {
 			return nil
 		} else if errs.KindOf(err) != errs.Unavailable {
 			return err
@@ -227,13 +222,13 @@ func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
 }
 
 // begin makes a new record's first entries. A record that only seems empty, because its log is yet to be applied, must keep
-// its format: older coordinators may share it.
-func (n *Node) begin(ctx context.Context, format int, f record.Found) error {
+// its level: older coordinators may share it.
+func (n *Node) begin(ctx context.Context, level int, f record.Found) error {
 	if err := n.Fresh(ctx); err != nil || n.cluster() != "" {
 		return err
 	}
-	if n.format() < format {
-		if _, err := n.Propose(ctx, "", record.Format{To: format}); err != nil && errs.KindOf(err) != errs.Conflict {
+	if n.Level() < level {
+		if _, err := n.Propose(ctx, "", record.Format{To: level}); err != nil && errs.KindOf(err) != errs.Conflict {
 			return err
 		}
 	}
@@ -251,18 +246,15 @@ func (n *Node) cluster() (name string) {
 // errs.Unavailable means that this node is not the leader or lost leadership meanwhile, in which case the change may
 // still take effect. Changes are compare-and-set, so the caller can read the record and decide again.
 func (n *Node) Propose(ctx context.Context, by string, change record.Change) (uint64, error) {
-	c, err := record.NewCommand(rand.Text(), time.Now(), by, n.format(), change)
+	c, err := record.NewCommand(rand.Text(), time.Now(), by, n.Level(), change)
 	if err != nil {
 		return 0, err
 	}
 	return n.ProposeCommand(ctx, c)
 }
 
-// format returns the record's format. It only rises, and commands encoded for an older format stay valid.
-func (n *Node) format() (f int) {
-	n.Read(func(s *record.State) { f = s.FormatNow() })
-	return f
-}
+// Level returns the cluster's level. It only rises, and commands encoded for a lower one stay valid.
+func (n *Node) Level() int { return int(n.fsm.level.Load()) }
 
 // ProposeCommand is like Propose for an encoded command. A command proposed twice takes effect once.
 func (n *Node) ProposeCommand(ctx context.Context, c record.Command) (uint64, error) {

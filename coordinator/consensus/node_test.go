@@ -15,6 +15,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/transfer/transfertest"
 )
 
@@ -65,7 +66,7 @@ func (l lab) waitFor(what string, ok func() bool) {
 func (l lab) found(n *Node, k int) {
 	l.t.Helper()
 	ctx := l.t.Context()
-	if err := n.Found(ctx, record.Found{Cluster: "test", Name: n.self.Name, Address: n.self.Address}); err != nil {
+	if err := n.Found(ctx, protocol.Current, record.Found{Cluster: "test", Name: n.self.Name, Address: n.self.Address}); err != nil {
 		l.t.Fatal(err)
 	}
 	for i := range k {
@@ -109,7 +110,7 @@ func TestTheRecordOutlivesTheProcess(t *testing.T) {
 				if tokens(n) != before || n.cluster() != "test" {
 					t.Errorf("it has %d tokens of %d and is called %q", tokens(n), before, n.cluster())
 				}
-				if err := n.Found(l.t.Context(), record.Found{Cluster: "other", Name: "c1", Address: "c1:1"}); err != nil || n.cluster() != "test" {
+				if err := n.Found(l.t.Context(), protocol.Current, record.Found{Cluster: "other", Name: "c1", Address: "c1:1"}); err != nil || n.cluster() != "test" {
 					t.Errorf("founded again (%v), it is called %q", err, n.cluster())
 				}
 			})

@@ -177,7 +177,7 @@ func (d *driver) call(a Action) func(context.Context) answer {
 		}
 	case Confirm:
 		return func(ctx context.Context) answer {
-			if a.Keep { // a worker before format 10 cannot, and ends its tree
+			if a.Keep { // a worker of protocol.Previous lacks the call, and ends its tree
 				if err := w.KeepSource(ctx, d.id, a.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
 					return answer{role: a.Role, err: err}
 				}
@@ -187,9 +187,6 @@ func (d *driver) call(a Action) func(context.Context) answer {
 	}
 	return func(ctx context.Context) answer { return state(w.Session(ctx, d.id)) }
 }
-
-// attachedFormat is the first format of workers that take start files and jobs.
-const attachedFormat = 9
 
 // open returns a call that opens a session. The call first inspects the tree, unless admission has done so.
 func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer {
@@ -201,7 +198,6 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 			past = PastCold(s, m.Workload)
 		}
 	})
-	target := d.worker(migration.Target)
 	source, src, dst := d.worker(migration.Source), d.host(migration.Source), d.host(migration.Target)
 	return func(ctx context.Context) answer {
 		if inv == nil {
@@ -214,15 +210,6 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 		}
 		told := *inv
 		told.Protected = protected
-		if len(told.Attached) > 0 && a.Role == migration.Source {
-			facts, err := target.Host(ctx)
-			if err != nil {
-				return answer{role: migration.Target, inv: inv, err: err}
-			}
-			if facts.Format < attachedFormat {
-				told.Attached = nil
-			}
-		}
 		st, err := w.Open(ctx, workerapi.OpenRequest{
 			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: told, Options: m.Options, Past: past,
 			Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},

@@ -34,10 +34,6 @@ func (v *View) hopeless() reason.Reason {
 			return why
 		}
 	}
-	if p := v.Source.Session.Progress; p.Tracker == "softdirty" && !p.DirtyBits { // an older worker falls back to it when wp fails
-		return reason.New(reason.HostFailed, "%s runs an older release and uses the tracker softdirty, which can miss changed pages", m.Source).
-			WithCommand("migrate again with --tracker hash, or upgrade drover on %s", m.Source)
-	}
 	if v.Source.Session.SendsNoMore && v.Target.Known && rank[v.Target.step()] < rank[workerapi.StepStaged] {
 		return reason.New(reason.WorkerRestarted, "the worker of %s was restarted before %s had all", m.Source, m.Target).WithCommand("migrate again")
 	}

@@ -116,8 +116,8 @@ func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	}
 	s.Session.HoldBroken = st.HoldBroken
 	if s.Known && s.precedes(st.Step, s.Session.Step) {
-		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. A target of an
-		// earlier release may report held after failed. Take only the verdict and the proof of death from such a report.
+		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. Take only
+		// the verdict and the proof of death from such a report.
 		s.Session.NeverRan = s.Session.NeverRan || st.NeverRan
 		if s.Session.Verdict == migration.Undecided {
 			s.Session.Verdict = st.Verdict

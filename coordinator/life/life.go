@@ -154,11 +154,3 @@ func Ended(w record.Workload, st workload.Status) record.Change {
 	}
 	return change
 }
-
-// Known returns a report without what a record of that format cannot keep.
-func Known(st workload.Status, format int) workload.Status {
-	if format < 4 {
-		st.End, st.Last, st.AsksToStart = nil, nil, false
-	}
-	return st
-}

@@ -123,17 +123,6 @@ func TestAFormerHostThatMayRestartAWorkloadIsOutlived(t *testing.T) {
 	}
 }
 
-func TestARecordOfFormat3HearsNothingOfCauses(t *testing.T) {
-	st := workload.Status{Name: "w", State: workload.Lost, Epoch: 3, End: crash(2), Last: crash(1), AsksToStart: true}
-	w := of(record.Lost, nil)
-	if old := Known(st, 3); News(w, old, noon) != nil || MayStart(w, old) {
-		t.Errorf("it would be told for ever what it cannot keep: %+v", old)
-	}
-	if now := Known(st, 4); News(w, now, noon) == nil || !MayStart(w, now) {
-		t.Errorf("format 4 learns nothing of %+v", now)
-	}
-}
-
 func TestAHostThatAsksToStartIsOutlivedOnlyByARecoveryThatSucceeds(t *testing.T) {
 	w := record.Workload{Name: "db", Owner: "beta", Epoch: 2, Life: record.Starting, Before: &record.Tenure{Owner: "alpha", Life: record.Lost}}
 	st := workload.Status{Name: "db", Epoch: 1, State: workload.Lost, AsksToStart: true}

@@ -27,6 +27,7 @@ const (
 	refused
 	engineDiffers
 	engineUnknown
+	isTooOld
 	isSilent
 	isCordoned
 	notNamed
@@ -45,6 +46,8 @@ func (h *Host) fit(q *Question) fit {
 		return isCordoned
 	case h.State != "up":
 		return isSilent
+	case reason.Find(h.Reasons, reason.OlderRelease).Code != "":
+		return isTooOld
 	case h.Facts.MemoryTotal == 0: // by this leader
 		return isUnheard
 	case q.Version != "" && criu.Engine == "" && criu.Version == "": // its worker has just started
@@ -73,7 +76,7 @@ func (h *Host) needs(q *Question) (need, least int64) {
 	if stores != nil {
 		need -= min(q.Store, stores.Spill)
 	}
-	if q.Lean > 0 && h.Facts.Lean && (stores == nil || stores.Memory >= q.Store) {
+	if q.Lean > 0 && (stores == nil || stores.Memory >= q.Store) {
 		return need, min(need, q.Lean)
 	}
 	return need, need
@@ -124,6 +127,8 @@ func (h *Host) why(f fit, q *Question) reason.Reason {
 		return reason.New(reason.NoHostFits, "it is not among the targets that were named")
 	case isCordoned:
 		return h.said(reason.HostCordoned, "it is cordoned")
+	case isTooOld:
+		return h.said(reason.OlderRelease, "it must be upgraded")
 	case isSilent:
 		return h.said(reason.HostSilent, "it is silent")
 	case isUnheard:

@@ -165,16 +165,6 @@ func nextTick(text string, after time.Time) (time.Time, error) {
 	return schedule.Next(after)
 }
 
-// CheckFormat refuses a schedule that a coordinator of that record format cannot read. As leader, it would drop the
-// schedule after one run.
-func CheckFormat(s api.PlanSpec, format int) error {
-	if schedule, err := cron.Parse(s.Cron); err != nil || schedule.Plain || format >= 4 {
-		return nil //nolint:nilerr // Validate reports it
-	}
-	return errs.New(errs.Unavailable, "cron %q is not known to some coordinators, which run an older release", s.Cron).
-		WithNext("upgrade the coordinators that drover status names, or write it without a zone and with weekdays as 0,6")
-}
-
 // Pending reports whether a plan waits for the time of its next run, paused or not.
 func Pending(p api.Plan, now time.Time) bool {
 	return Asleep(p, now) || p.State == api.PlanPaused && !p.NextRun.IsZero() && (p.Spec.Cron != "" || !p.Spec.StartAt.IsZero())

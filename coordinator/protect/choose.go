@@ -148,18 +148,15 @@ func allowed(w record.Workload, host string) bool {
 }
 
 func (v View) mayStay(w record.Workload, h Host) bool {
-	if w.Protection.HoldOutput && (h.Silent > 0 || h.NoHeldOutput) {
+	if w.Protection.HoldOutput && h.Silent > 0 {
 		return false
 	}
 	_, refused := v.refusal(w, h)
-	return h.Name != w.Owner && allowed(w, h.Name) && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
+	return h.Name != w.Owner && allowed(w, h.Name) && !refused && !h.Cordoned && !h.TooOld && h.Silent < replaceAfter
 }
 
 // objection says why a host cannot begin to keep a workload's points, and how to fix that. why is "" if it can.
 func (v View) objection(w record.Workload, h Host) (why, fix string) {
-	if w.Protection != nil && w.Protection.HoldOutput && h.NoHeldOutput {
-		return "runs an older release", ""
-	}
 	refused, no := v.refusal(w, h)
 	switch why = unfit(h); {
 	case why != "" || !no:
@@ -193,8 +190,8 @@ func (v View) refusal(w record.Workload, h Host) (why Refusal, refused bool) {
 // unfit says why a host cannot begin to keep points, "" if it can.
 func unfit(h Host) string {
 	switch {
-	case h.Older:
-		return "runs an older release"
+	case h.TooOld:
+		return "must be upgraded"
 	case !h.answers():
 		return "is not heard of"
 	case h.Cordoned:

@@ -17,10 +17,10 @@ func TestHeldOutputNeverWaitsForAnOrder(t *testing.T) {
 		change func(*View)
 		want   string
 	}{
-		"all is well":              {func(*View) {}, ""},
-		"the point host is silent": {host("b", silent(4*time.Second)), "protect[c]"},
-		"the point host is older":  {host("b", func(h *Host) { h.NoHeldOutput = true }), "protect[c]"},
-		"a move was rolled back":   {web(func(w *record.Workload) { w.Output = nil }), "protect[b]"},
+		"all is well":               {func(*View) {}, ""},
+		"the point host is silent":  {host("b", silent(4*time.Second)), "protect[c]"},
+		"the point host is too old": {host("b", func(h *Host) { h.TooOld = true }), "protect[c]"},
+		"a move was rolled back":    {web(func(w *record.Workload) { w.Output = nil }), "protect[b]"},
 		"switched off, and no other host is left": {func(v *View) {
 			web(func(w *record.Workload) { w.Protection.HoldOutput, w.Output = false, nil })(v)
 			v.Hosts = map[string]Host{"a": v.Hosts["a"]}

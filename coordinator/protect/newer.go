@@ -52,7 +52,7 @@ func mayBeNewer(w record.Workload, u Unheard, p api.Point) bool {
 		}
 	}
 	order := p.Order
-	if order == 0 && ours.Epoch == p.Epoch { // an older release has taken or stored it
+	if order == 0 && ours.Epoch == p.Epoch { // a release before 0.3.0 has stored it
 		order = ours.Order
 	}
 	said := workerapi.Point{Epoch: u.Said.Epoch, Number: u.Said.Number, Time: u.Said.Newest}

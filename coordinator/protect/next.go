@@ -50,10 +50,6 @@ type View struct {
 	RecoveryKey recoverykey.Public
 	// Discards are the record's orders to drop points.
 	Discards []record.Discard
-	// Unrecorded says that the record's format has no space for the hosts of points or for orders to drop them. Its highest
-	// Retired epoch then says which points are of removed workloads.
-	Unrecorded bool
-	Retired    migration.Epoch
 }
 
 // Refusal is the doctor's reason why a host could not restore a workload, and the fix.
@@ -68,8 +64,7 @@ type Host struct {
 	Cordoned      bool
 	Heard         time.Time     // last report to this leader, or zero
 	Silent        time.Duration // how long it has been silent, or 0
-	Older         bool          // its release does not support restore points
-	NoHeldOutput  bool          // its release knows no held output
+	TooOld        bool          // it gets no orders until it is upgraded
 	CRIU          string        // its version, "" if unknown
 	DiskFree      int64
 	Full          bool // it accepts points of no more workloads
@@ -175,9 +170,6 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 				actions = append(actions, Action{Call: Call{End, w.Owner, name}})
 			}
 		}
-		if v.Unrecorded {
-			continue
-		}
 		if change, ok := v.note(w, held[name]); ok {
 			actions = append(actions, Action{Call: Call{Note, "", name}, Change: change})
 		}
@@ -206,7 +198,7 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 // expects reports whether the record has announced that a host may get these points.
 func (v View) expects(host string, kept workerapi.KeptPoints) bool {
 	on := v.Workloads[kept.Workload].Points.On(host)
-	return v.Unrecorded || on.Host != "" && !record.Store{Epoch: kept.Epoch, Order: kept.Order}.After(on.Epoch, on.Order)
+	return on.Host != "" && !record.Store{Epoch: kept.Epoch, Order: kept.Order}.After(on.Epoch, on.Order)
 }
 
 // toRecord returns what must be recorded before a workload's owner gets an order, or nil.
@@ -215,7 +207,7 @@ func (v View) toRecord(w record.Workload, order Order) record.Change {
 	if said := v.Status[w.Name].Points; said != nil {
 		follows = said.Order
 	}
-	if v.Unrecorded || w.Points.Names(w.Epoch, order.Hosts()) && follows <= w.Points.Order {
+	if w.Points.Names(w.Epoch, order.Hosts()) && follows <= w.Points.Order {
 		return nil
 	}
 	return record.PointsOrder{Name: w.Name, Epoch: w.Epoch, Hosts: order.Hosts(), Above: follows}

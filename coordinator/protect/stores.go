@@ -137,20 +137,12 @@ func (v View) useless(host string, kept workerapi.KeptPoints) bool {
 		return v.unwanted(w, kept) && !v.takesPoints(w.Name)
 	}
 	until := w.Points.On(host).Until
-	if v.Unrecorded && kept.Epoch < w.Epoch {
-		until = w.Since.Add(retention.Grace(false))
-	} else if v.Unrecorded {
-		until = v.Now
-	}
 	return !until.IsZero() && !v.Now.Before(until) && !v.Now.Before(kept.Until) && v.replaced(w, host, kept) &&
 		v.Now.Sub(kept.Newest) > longest(w.Protection.Keep)
 }
 
 // discarded reports whether the record orders points dropped that belong to none of its workloads.
 func (v View) discarded(host string, kept workerapi.KeptPoints) bool {
-	if v.Unrecorded {
-		return kept.Epoch != 0 && kept.Epoch <= v.Retired
-	}
 	return slices.ContainsFunc(v.Discards, func(d record.Discard) bool {
 		return d.Host == host && d.Name == kept.Workload && kept.Epoch <= d.Epoch
 	})
@@ -158,7 +150,7 @@ func (v View) discarded(host string, kept workerapi.KeptPoints) bool {
 
 // unwanted reports whether the end of a workload's protection orders these points dropped.
 func (v View) unwanted(w record.Workload, kept workerapi.KeptPoints) bool {
-	return v.Unrecorded || w.Points != nil && w.Points.Unwanted && kept.Order < w.Points.Order
+	return w.Points != nil && w.Points.Unwanted && kept.Order < w.Points.Order
 }
 
 // carriedOut reports whether an order to drop points can be forgotten.

@@ -63,13 +63,10 @@ func (all joinTokens) use(hash, role, name, key string, now time.Time) (used Tok
 
 // dropUsedTokens deletes the tokens with which a removed host or coordinator joined, so that it cannot reuse them.
 func (s *State) dropUsedTokens(role, name string) {
-	if s.FormatNow() >= 2 {
+	if s.dropsUsedTokens() {
 		maps.DeleteFunc(s.Tokens, func(_ string, t Token) bool { return t.Role == role && t.UsedBy == name })
 	}
 }
-
-// roleSince has the first format of each role that the first release lacked.
-var roleSince = map[string]int{"mover": 2, "pods": 9}
 
 // OperatorSet adds or updates a user. An empty role removes the user.
 type OperatorSet struct {
@@ -88,8 +85,8 @@ func (o OperatorSet) apply(s *State, _ meta) error {
 			return unknown("operator", op.Name).WithNext("drover list operators")
 		}
 	case "pods", "viewer", "mover", "operator", "admin":
-		if s.FormatNow() < roleSince[op.Role] {
-			return conflict("a coordinator of an older release does not know the role %s", op.Role).WithNext("upgrade all coordinators: drover status names the older ones")
+		if !s.knowsRole(op.Role) {
+			return conflict("the record does not know the role %s yet", op.Role)
 		}
 		if op.Logs && op.Role == "pods" {
 			return errs.New(errs.Invalid, "the role pods cannot read logs")

@@ -2,11 +2,8 @@ package record
 
 import "drover/coordinator/api"
 
-// defaultBackupsFormat is the first format in which backups are made unless an admin has ended them.
-const defaultBackupsFormat = 10
-
 // BackupsByDefault reports whether backups are to be made without a schedule.
-func BackupsByDefault(s *State) bool { return !s.NoBackups && s.FormatNow() >= defaultBackupsFormat }
+func BackupsByDefault(s *State) bool { return !s.NoBackups && s.backsUpByDefault() }
 
 // BackupsSet sets the schedule of the record's backups. nil ends it.
 type BackupsSet struct {
@@ -28,6 +25,6 @@ func (b BackupsSet) apply(s *State, _ meta) error {
 		}
 	}
 	s.Backups = b.Schedule
-	s.NoBackups = b.Schedule == nil && s.FormatNow() >= defaultBackupsFormat
+	s.NoBackups = b.Schedule == nil && s.backsUpByDefault()
 	return nil
 }

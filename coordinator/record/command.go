@@ -9,8 +9,8 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/reason"
-	"drover/internal/model/routes"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 )
 
 // Type names a command. Never remove or change a name, because existing logs contain it.
@@ -84,50 +84,6 @@ const (
 	TypeNetworkRemove Type = "network-remove"
 	TypeHostTunnel    Type = "host-tunnel"
 )
-
-// since maps each command type that the first record format lacks to the format that introduced it. An older
-// coordinator stops when it meets a type that it does not know.
-var since = map[Type]int{
-	TypeWorkloadReturn:  2,
-	TypeWorkloadProtect: 2,
-	TypeWorkloadRecover: 2,
-	TypeDrillPut:        2,
-	TypePointsKey:       2,
-	TypeGroupSet:        3,
-	TypeOutputHold:      3,
-	TypePlanLimit:       3,
-	TypeMuteSet:         3,
-	TypeMuteEnd:         3,
-	TypeLeaseConfirm:    3,
-	TypeLeaseReissue:    3,
-	TypeLabel:           3,
-	TypeMaintenancePut:  3,
-	TypeMaintenanceStep: 3,
-	TypeHostShutdown:    3,
-
-	TypeMemberAddress:     4,
-	TypeWorkloadRestarted: 4,
-	TypeWorkloadUpdate:    4,
-	TypeWorkloadExec:      4,
-	TypeWorkloadCopy:      4,
-
-	TypePointsOrder:   PointsFormat,
-	TypePointsNote:    PointsFormat,
-	TypePointsDiscard: PointsFormat,
-
-	TypeRecoveryKey:      5,
-	TypePointsKeysRotate: 5,
-	TypePointsKeysLearn:  5,
-	TypeWorkloadTakeOver: 5,
-	TypeBackupsSet:       5,
-
-	TypeUnmanagedSet: UnmanagedFormat,
-
-	TypeNetworkAdd:    routes.Format,
-	TypeNetworkRemove: routes.Format,
-	TypeHostTunnel:    routes.Format,
-	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
-}
 
 // Command is one entry of the log.
 type Command struct {
@@ -238,12 +194,11 @@ func decode[T Change](data json.RawMessage) (Change, error) {
 	return c, nil
 }
 
-// NewCommand encodes a change for a record of the given format (State.Format). It omits newer fields, and returns
-// errs.Unavailable if the change needs them. id must be unique, and at is the caller's time.
-func NewCommand(id string, at time.Time, by string, format int, change Change) (Command, error) {
-	if since[change.kind()] > format {
-		return Command{}, errs.New(errs.Unavailable, "this cluster cannot do that yet (%s): some coordinators run an older release", change.kind()).
-			WithNext("upgrade all coordinators; drover status shows which are older")
+// NewCommand encodes a change for a cluster of the given level (State.Level). id must be unique, and at is the caller's
+// time.
+func NewCommand(id string, at time.Time, by string, level int, change Change) (Command, error) {
+	if level < protocol.Current {
+		change = forPrevious(change)
 	}
 	data, err := json.Marshal(change)
 	if err != nil {
@@ -288,8 +243,7 @@ func (s *State) newEnd(change Change) (end *workload.End) {
 	case WorkloadRestarted:
 		end = &c.Last
 	}
-	const format = 8 // of Entry.End
-	if end == nil || s.Format < format {
+	if end == nil || !s.auditsEnds() {
 		return nil
 	}
 	if w := s.Workloads[change.subject()]; end.Same(w.End) || end.Same(w.Last) {

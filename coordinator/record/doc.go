@@ -5,12 +5,11 @@
 // carry their own time and ids. Every change is a compare-and-set, which returns errs.Conflict and changes nothing if
 // the state is not as expected. Migrations change phase only through migration.Next.
 //
-// Coordinators of different releases must compute the same record from the same log. The record therefore has a format,
-// which is raised once all coordinators can read the next one (docs/compatibility.md). When you extend it:
+// Coordinators of different releases must compute the same record from the same log, also from a log of years ago. So
+// the record has a format, the cluster's level, which the log itself raises. When you extend the record:
 //
-//   - Tag a new field of a command or of State with its format (internal/compat).
-//   - List a new command type in since.
-//   - Make new behaviour of an apply method depend on State.Format.
+//   - Refuse the feature where it is admitted while the level is protocol.Previous, or clear its fields in previous.go.
+//   - Make new behaviour of an apply method depend on a predicate in legacy.go.
 //
 // coordinator/consensus replicates the record, and coordinator/drive acts on it. Start with state.go, then command.go
 // and migrations.go.

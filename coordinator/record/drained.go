@@ -11,7 +11,7 @@ func (s *State) drainedAfter(m Migration, w Workload) []string {
 	before := w.Drained
 	back := slices.Index(before, m.Target)
 	switch {
-	case s.FormatNow() < 3:
+	case !s.notesDrains():
 		return nil
 	case back >= 0:
 		return slices.Clip(before[:back])

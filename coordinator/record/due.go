@@ -6,9 +6,6 @@ import (
 	"drover/coordinator/api"
 )
 
-// dueFormat is the first format with Workload.ProtectionDue.
-const dueFormat = 9
-
 // projectOf returns the other members of w's compose project, if that was adopted as a whole.
 func projectOf(s *State, w Workload) []Workload {
 	project := w.Labels[api.ProjectLabel]
@@ -20,7 +17,7 @@ func projectOf(s *State, w Workload) []Workload {
 
 // lacksProjectProtection reports whether w's project has a protection that w does not share.
 func lacksProjectProtection(s *State, w Workload) bool {
-	return s.FormatNow() >= dueFormat && (w.Protection == nil || len(w.Protection.With) == 0) &&
+	return s.notesDueProtections() && (w.Protection == nil || len(w.Protection.With) == 0) &&
 		slices.ContainsFunc(projectOf(s, w), func(m Workload) bool { return m.Protection != nil })
 }
 

@@ -26,14 +26,14 @@ func TestTheRecordKnowsWhichMemberAwaitsItsProjectsProtection(t *testing.T) {
 		"the project's was set afresh": {[]Change{protect, join("app"), protect}, true},
 	} {
 		b := settled(t)
-		b.Format = dueFormat
+		b.Format = 9
 		if got := b.do(join("db")).do(c.changes...).Workloads["app"].ProtectionDue; got != c.want {
 			t.Errorf("%s: due is %t", name, got)
 		}
 	}
-	for format, want := range map[int]bool{dueFormat - 1: false, dueFormat: true} {
+	for format, want := range map[int]bool{9 - 1: false, 9: true} {
 		b := settled(t)
-		b.Format = dueFormat
+		b.Format = 9
 		app := b.do(join("db"), join("app")).Workloads["app"]
 		app.Life, app.Since, b.Format = Exited, time.Time{}, format
 		b.put(app)

@@ -7,8 +7,8 @@ import (
 	"drover/internal/protocol"
 )
 
-// Format raises the record's format, which enables its features. The leader proposes it once every coordinator has
-// reported that it reads the format. A coordinator that does not stops at this command.
+// Format raises the cluster's level, which is also the format of the record. The leader proposes it once all members
+// speak that protocol. A coordinator that does not stops at this command.
 type Format struct {
 	To int `json:"to"`
 }
@@ -20,12 +20,12 @@ func (f Format) apply(s *State, _ meta) error {
 	switch {
 	case f.To > protocol.Current:
 		return fmt.Errorf("format %d: %w", f.To, ErrUnknownType)
-	case f.To <= s.FormatNow():
-		return conflict("the record has format %d already", s.FormatNow())
+	case f.To <= s.Level():
+		return conflict("the record has format %d already", s.Level())
 	}
 	s.Format = f.To
 	return nil
 }
 
-// FormatNow returns the record's format, 1 or later.
-func (s *State) FormatNow() int { return max(s.Format, 1) }
+// Level returns the cluster's level; see package protocol. The first release has stored none.
+func (s *State) Level() int { return max(s.Format, 1) }

@@ -14,11 +14,11 @@ import (
 
 func TestTheFormatOnlyRises(t *testing.T) {
 	b := newBook(t).join("a")
-	if f := b.FormatNow(); f != 1 {
+	if f := b.Level(); f != 1 {
 		t.Fatalf("a new record has format %d", f)
 	}
 	b.do(Format{To: protocol.Current})
-	if f := b.FormatNow(); f != protocol.Current {
+	if f := b.Level(); f != protocol.Current {
 		t.Errorf("it has format %d", f)
 	}
 	if err := b.try(Format{To: 1}); errs.KindOf(err) != errs.Conflict {
@@ -46,7 +46,7 @@ func TestASnapshotHasTheRecordsFormat(t *testing.T) {
 			t.Errorf("got %.40s, want %s", out.String(), want)
 		}
 		if strings.Contains(out.String(), `"format"`) != (b.Format > 0) {
-			t.Errorf("format %d: a field that is newer than the snapshot: %s", b.FormatNow(), out.String())
+			t.Errorf("format %d: a field that is newer than the snapshot: %s", b.Level(), out.String())
 		}
 	}
 }

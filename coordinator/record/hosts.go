@@ -65,7 +65,7 @@ func (j MemberJoin) apply(s *State, c meta) error {
 	}
 	s.Tokens[used.Hash] = used
 	m := Member{Name: j.Name, Address: j.Address, Joined: c.time}
-	if s.FormatNow() >= 2 {
+	if s.keepsMembersKeys() {
 		m.Key = j.Key
 	}
 	s.Members[j.Name] = m
@@ -81,10 +81,10 @@ type MemberAddress struct {
 func (MemberAddress) kind() Type        { return TypeMemberAddress }
 func (a MemberAddress) subject() string { return a.Name }
 
-// Due reports whether s has another address for the coordinator, and has the format to take this change.
+// Due reports whether s has another address for the coordinator.
 func (a MemberAddress) Due(s *State) bool {
 	m, ok := s.Members[a.Name]
-	return ok && m.Address != a.Address && s.FormatNow() >= since[a.kind()]
+	return ok && m.Address != a.Address
 }
 
 func (a MemberAddress) apply(s *State, _ meta) error {
@@ -185,7 +185,7 @@ func (h HostCordon) apply(s *State, c meta) error {
 	if !ok {
 		return unknown("host", h.Name)
 	}
-	if s.FormatNow() >= 2 && h.On != host.Cordoned {
+	if s.timesCordons() && h.On != host.Cordoned {
 		host.CordonAt = time.Time{}
 		if h.On {
 			host.CordonAt = c.time
@@ -243,7 +243,7 @@ func (r HostRemove) apply(s *State, c meta) error {
 		m, moving := s.Migrations[w.Migration]
 		mayGet := moving && m.Target == r.Name && !m.Phase.Decided() || w.Before != nil && w.Before.Owner == r.Name
 		// While its copy is held in probation the source may still get the workload back.
-		mayGet = mayGet || s.FormatNow() >= 2 && moving && m.Source == r.Name && m.reclaimable()
+		mayGet = mayGet || s.sparesHeldSources() && moving && m.Source == r.Name && m.reclaimable()
 		if w.Owner != r.Name && !mayGet {
 			continue
 		}

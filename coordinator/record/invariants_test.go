@@ -49,7 +49,7 @@ func draw(r *rapid.T, b *book) Change {
 		phase = rapid.SampledFrom(migration.Table).Draw(r, "phase").From
 	}
 	kinds := 9
-	if b.FormatNow() >= 2 {
+	if b.Level() >= 2 {
 		kinds = 15
 	}
 	switch rapid.IntRange(0, kinds).Draw(r, "kind") {

@@ -104,7 +104,7 @@ func (p PlanState) apply(s *State, c meta) error {
 	if p.Items != nil {
 		plan.Items = p.Items
 	}
-	if s.FormatNow() >= 2 {
+	if s.timesPauses() {
 		plan.Paused = time.Time{}
 		if p.To == api.PlanPaused {
 			plan.Paused = c.time

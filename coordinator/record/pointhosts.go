@@ -8,15 +8,8 @@ import (
 	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
-
-// PointsFormat is the first format that says where restore points are.
-const PointsFormat = 5
-
-// KnowsPoints reports whether the record says where restore points are, and which are to be dropped.
-func (s *State) KnowsPoints() bool { return s.FormatNow() >= PointsFormat }
 
 // Points records which hosts may store a workload's restore points. A host is added before it can receive a point, so
 // the record changes only when the hosts do, not with each point. An "order" is the leader's instruction that tells the
@@ -102,7 +95,7 @@ func (w Workload) Explains(host string, kept workerapi.KeptPoints) bool {
 // wanted returns w's Points after its protection was set or ended. Ending it orders the points dropped.
 func (s *State) wanted(w Workload, c meta) *Points {
 	switch {
-	case !s.KnowsPoints():
+	case !s.knowsPoints():
 		return nil
 	case w.Protection == nil:
 		p := w.Points.next(w, 0, c)
@@ -115,14 +108,14 @@ func (s *State) wanted(w Workload, c meta) *Points {
 }
 
 // lineOf returns the value of w.Line for put to store. It becomes w's epoch unless the epoch is unchanged or was raised
-// by a live migration. Older formats treat a cold move like a live one.
+// by a live migration.
 func (s *State) lineOf(w Workload) migration.Epoch {
 	switch was := s.Workloads[w.Name]; {
-	case !s.KnowsPoints():
+	case !s.knowsPoints():
 		return 0
 	case was.Line == 0 || was.Epoch != w.Epoch && was.Migration == "":
 		return w.Epoch
-	case was.Epoch != w.Epoch && s.Migrations[was.Migration].Options.IsCold() && s.FormatNow() >= workload.RevisionsFormat:
+	case was.Epoch != w.Epoch && s.Migrations[was.Migration].Options.IsCold() && s.coldMovesBeginLines():
 		return w.Epoch
 	}
 	return s.Workloads[w.Name].Line

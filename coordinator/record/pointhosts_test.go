@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheRecordSaysWherePointsAre(t *testing.T) {
-	b := settled(t).do(Format{To: PointsFormat}, WorkloadProtect{Name: "w", Protection: minutely()},
+	b := settled(t).do(Format{To: 5}, WorkloadProtect{Name: "w", Protection: minutely()},
 		PointsOrder{Name: "w", Epoch: 1, Hosts: []string{"b"}})
 	first := b.Workloads["w"].Points
 	b.do(PointsOrder{Name: "w", Epoch: 1, Hosts: []string{"c"}, Above: 1000})
@@ -39,7 +39,7 @@ func TestTheRecordSaysWherePointsAre(t *testing.T) {
 }
 
 func TestOnlyAMoveContinuesTheLineOfAWorkloadsPoints(t *testing.T) {
-	b := settled(t).do(Format{To: PointsFormat}, admit("m"))
+	b := settled(t).do(Format{To: 5}, admit("m"))
 	for phase := migration.Admitted; !phase.Final(); phase = b.Migrations["m"].Phase {
 		row := slices.IndexFunc(migration.Table, func(r migration.Row) bool {
 			return r.From == phase && r.To.Verdict() != migration.Abort && r.To != migration.Reclaimed

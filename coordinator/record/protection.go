@@ -10,9 +10,6 @@ import (
 	"drover/internal/model/migration"
 )
 
-// removedHostsFormat is the first format in which a changed protection may go on naming a removed host.
-const removedHostsFormat = 9
-
 // WorkloadProtect sets a workload's protection. nil ends it, and orders its restore points dropped.
 type WorkloadProtect struct {
 	Name       string          `json:"name"`
@@ -47,7 +44,7 @@ func (p WorkloadProtect) set(s *State, c meta) error {
 		return err
 	}
 	for _, host := range set.To {
-		wasNamed := s.FormatNow() >= removedHostsFormat && w.Protection != nil && slices.Contains(w.Protection.To, host)
+		wasNamed := s.keepsRemovedPointHosts() && w.Protection != nil && slices.Contains(w.Protection.To, host)
 		if _, ok := s.Hosts[host]; !ok && !wasNamed {
 			return unknown("host", host)
 		}
@@ -166,7 +163,7 @@ func failed(r api.Recovery, before *Tenure) *api.Recovery {
 
 // lost returns the workload marked as lost with its host.
 func (s *State) lost(w Workload, at time.Time) Workload {
-	if b := w.Before; s.FormatNow() >= 4 && b != nil && b.Owner != "" && b.Owner != w.Owner {
+	if b := w.Before; s.doubtsFiles() && b != nil && b.Owner != "" && b.Owner != w.Owner {
 		w.FilesUnsure = true
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Lost, at, nil, 0, time.Time{}, nil

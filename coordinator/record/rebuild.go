@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/wallclock"
 	workerapi "drover/worker/api"
 )
@@ -79,6 +80,7 @@ type Findings struct {
 // RebuildWith is like Rebuild, but also takes decrypted keys, and can start from an old backup; see Findings.
 func (s *State) RebuildWith(self string, how Rebuilt, found Findings) ([]string, error) {
 	s.Index += skippedIndexes
+	s.Format = max(s.Format, protocol.Previous) // no older coordinator is left
 	surveys := found.Surveys
 	r := &rebuilder{State: s, c: meta{index: s.Index, time: how.Time, by: how.By}, surveys: surveys}
 	if r.collect(); found.Stale {
@@ -245,7 +247,7 @@ func (r *rebuilder) takeEnd(w *Workload, st workload.Status) {
 	switch {
 	case w.Life == Started:
 		w.follows(w.End)
-	case w.Ended() && r.FormatNow() >= 4:
+	case w.Ended():
 		w.noteEnd(st.End)
 	}
 }
@@ -291,7 +293,7 @@ func (r *rebuilder) unclaimed() (names []string) {
 	for _, name := range slices.Compact(all) {
 		_, epoch := r.lastTrace(name)
 		if _, known := r.Workloads[name]; !known && (epoch > r.Retired || r.IsUnclaimed(name)) {
-			names, r.Format = append(names, name), max(r.Format, workload.RevisionsFormat) // safe: no older coordinator is left
+			names = append(names, name)
 		}
 	}
 	return names
@@ -317,10 +319,8 @@ func (r *rebuilder) lose(w Workload) Workload {
 		w.Spec.Revision = 0
 	}
 	w.Epoch = max(w.Epoch, r.points[w.Name], r.highest[w.Name]) + skippedEpochs
-	w.FilesUnsure = r.FormatNow() >= 4
-	if r.FormatNow() >= 5 {
-		w.Branch = wallclock.Later(r.c.time, w.Branch.Add(1))
-	}
+	w.FilesUnsure = true
+	w.Branch = wallclock.Later(r.c.time, w.Branch.Add(1))
 	if w.Ended() {
 		return w
 	}

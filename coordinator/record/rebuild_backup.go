@@ -43,7 +43,7 @@ type Unwrapped struct {
 func (r *rebuilder) catchUp(found Findings) {
 	for _, name := range slices.Sorted(maps.Keys(r.Workloads)) {
 		w, has := r.Workloads[name], found.Unwrapped[name]
-		if keys := has.Keys.With(w.PointsKey); keys.Count() > w.PointsKey.Count() && keys.Check() == nil && (keys.Count() == 1 || r.FormatNow() >= 5) {
+		if keys := has.Keys.With(w.PointsKey); keys.Count() > w.PointsKey.Count() && keys.Check() == nil {
 			w.PointsKey = keys
 			r.note("the key of the restore points of %s is taken from them", name)
 		}
@@ -61,10 +61,7 @@ func (r *rebuilder) catchUp(found Findings) {
 		}
 		if found.Stale && w.Life == Lost && w.Auto() {
 			r.note("%s is not recovered automatically: drover recover %[1]s", name)
-			if w.ByHand = r.FormatNow() >= 5; !w.ByHand { // an older format cannot say so
-				manual := *w.Protection
-				manual.Lease, w.Protection = 0, &manual
-			}
+			w.ByHand = true
 		}
 		r.put(w)
 	}

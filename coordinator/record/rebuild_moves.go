@@ -121,13 +121,9 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 	return migration.Aborted // no host that is left has acted on a verdict, and none will hear the old one
 }
 
-// mayHaveWritten reports whether going back to the source may lose what the target has written. Before format 10, only
-// shared volumes and a pod's claims counted.
+// mayHaveWritten reports whether going back to the source may lose what the target has written.
 func (r *rebuilder) mayHaveWritten(m *move) bool {
-	if r.FormatNow() >= 10 && m.Spec.KeepsFiles() {
-		return true
-	}
-	return len(m.Spec.Shared()) > 0 || m.Spec.Traits().DurableAtVerdict
+	return m.Spec.KeepsFiles() || len(m.Spec.Shared()) > 0 || m.Spec.Traits().DurableAtVerdict
 }
 
 // reopen records a migration anew, in the phase that its hosts show.

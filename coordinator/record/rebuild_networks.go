@@ -46,7 +46,6 @@ func (r *rebuilder) correctNetworks() {
 		}
 	}
 	slices.SortFunc(all, func(a, b routes.Network) int { return strings.Compare(a.Name, b.Name) })
-	r.Format = max(r.Format, routes.Format)
 	r.Routing.Networks, r.Routing.Line = all, cmp.Or(r.Routing.Line, view.Version.Line)
 	r.rerouted(reroute{})
 	r.correctTunnels()
@@ -107,9 +106,7 @@ func (r *rebuilder) correctRoutes() {
 			return ports[outside] != w.Name
 		})
 		if !w.Spec.Equal(was) {
-			if r.FormatNow() >= workload.RevisionsFormat {
-				w.Spec.Revision++
-			}
+			w.Spec.Revision++
 			r.put(w)
 		}
 	}

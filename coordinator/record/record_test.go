@@ -36,7 +36,7 @@ func newBook(t testing.TB) *book { return &book{t, New(), 0} }
 func (b *book) try(c Change) error {
 	b.t.Helper()
 	b.index++
-	cmd, err := NewCommand(fmt.Sprintf("id-%d", b.index), epochZero.Add(time.Duration(b.index)*time.Second), "test", b.FormatNow(), c)
+	cmd, err := NewCommand(fmt.Sprintf("id-%d", b.index), epochZero.Add(time.Duration(b.index)*time.Second), "test", b.Level(), c)
 	if err != nil {
 		b.t.Fatal(err)
 	}

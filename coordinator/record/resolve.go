@@ -37,7 +37,7 @@ func (r Resolve) apply(s *State, c meta) error {
 		return errs.New(errs.Invalid, "%s is vouched for, and the %s of %s is %s", r.Host, r.Decision.About(), m.ID, m.Host(r.Decision.About()))
 	case m.vouched(r.Decision.About()):
 		return conflict("host %s has been taken for dead already", r.Host)
-	case !m.allows(r.Decision, s.FormatNow()):
+	case !s.allows(m, r.Decision):
 		return conflict("migration %s is %s: it does not wait for anybody to say that its %s", m.ID, m.Phase, r.Decision)
 	}
 	if events := r.events(m); len(events) > 0 {
@@ -84,15 +84,15 @@ func reclaimed(r api.Resolution) bool {
 	return r.Decision == api.TargetIsDead && (r.Phase == migration.Committed || r.Phase == migration.Released)
 }
 
-// allows reports whether a decision applies to the migration's phase, in a record of that format.
-func (m Migration) allows(d api.Decision, format int) bool {
+// allows reports whether a decision applies to the migration's phase.
+func (s *State) allows(m Migration, d api.Decision) bool {
 	switch d {
 	case api.TargetIsDead:
 		return m.Phase.Decided() && !m.Phase.Final()
 	case api.TargetIsAlive:
 		return m.reclaimable()
 	case api.SourceIsDead:
-		return m.Phase == migration.Aborted || m.Phase == migration.Reclaimed || m.Phase == migration.Released && m.ProbationOver || m.reclaimable() && format >= 2
+		return m.Phase == migration.Aborted || m.Phase == migration.Reclaimed || m.Phase == migration.Released && m.ProbationOver || m.reclaimable() && s.resolvesSourcesInProbation()
 	}
 	return false
 }

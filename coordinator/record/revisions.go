@@ -11,7 +11,7 @@ import (
 // started with. It may come from a restore point or a checkpoint, and so be older than the record's. The result omits
 // ports that another workload has published since.
 func (s *State) specAfterStart(w Workload, found workload.Spec) workload.Spec {
-	if s.FormatNow() < workload.RevisionsFormat {
+	if !s.revisesSpecs() {
 		return found
 	}
 	spec := found.Revised(w.Spec)

@@ -51,10 +51,10 @@ func TestARecoveryTakesNoPortFromAnotherWorkload(t *testing.T) {
 		recorded, point uint64
 		want            []string
 	}{
-		"the point is older":          {workload.RevisionsFormat, 1, 0, []string{"6401"}},
-		"the point is newer":          {workload.RevisionsFormat, 1, 2, []string{"6402"}},
-		"no revision tells":           {workload.RevisionsFormat, 0, 0, []string{"6402"}},
-		"an entry of an older format": {workload.RevisionsFormat - 1, 0, 0, []string{"6400", "6402"}},
+		"the point is older":          {9, 1, 0, []string{"6401"}},
+		"the point is newer":          {9, 1, 2, []string{"6402"}},
+		"no revision tells":           {9, 0, 0, []string{"6402"}},
+		"an entry of an older format": {9 - 1, 0, 0, []string{"6400", "6402"}},
 	} {
 		for _, crashes := range []bool{false, true} {
 			point := published("blue", "10.67.0.1", c.point, 6400, 6402)
@@ -68,7 +68,7 @@ func TestARecoveryTakesNoPortFromAnotherWorkload(t *testing.T) {
 			if got := b.Workloads["blue"].Spec.Published(); !slices.Equal(got, c.want) {
 				t.Errorf("%s: it publishes %v, not %v", what, got, c.want)
 			}
-			if err := b.Unroutable(); (err != nil) != (c.format < workload.RevisionsFormat) {
+			if err := b.Unroutable(); (err != nil) != (c.format < 9) {
 				t.Errorf("%s: health hears %v", what, err)
 			}
 		}
@@ -78,7 +78,7 @@ func TestARecoveryTakesNoPortFromAnotherWorkload(t *testing.T) {
 func TestARebuildTakesTheLaterRevisionOfASpec(t *testing.T) {
 	updated := published("blue", "10.67.0.1", 0, 6401) // an older worker has no revision
 	updated.Env = []string{"PASSWORD=new"}
-	b := withBlue(t, workload.RevisionsFormat)
+	b := withBlue(t, 9)
 	if notes := b.restoreWith(t, treeOf(updated, workload.Running, 1), workerapi.Survey{}); !b.Workloads["blue"].Spec.Equal(updated) || !strings.Contains(notes, "updated") {
 		t.Errorf("got %+v, and the notes %q", b.Workloads["blue"].Spec, notes)
 	}
@@ -93,7 +93,7 @@ func TestARebuildAddsAWorkloadWhoseTreeHasEnded(t *testing.T) {
 	late := spec("late")
 	late.Volumes = []workload.Volume{{Host: "/srv/late", Inside: "/data"}}
 	retired := func() *book {
-		return withBlue(t, workload.RevisionsFormat).do(WorkloadRemove{Name: "blue", Epoch: 1})
+		return withBlue(t, 9).do(WorkloadRemove{Name: "blue", Epoch: 1})
 	}
 	for state, life := range map[workload.State]Life{workload.Lost: Lost, workload.Exited: Exited, workload.Running: Started} {
 		b := retired()
@@ -129,7 +129,7 @@ func TestARebuildAddsAWorkloadWhoseTreeHasEnded(t *testing.T) {
 }
 
 func TestARebuildLeavesAnAddressAndAPortToTheWorkloadThatHasThemNow(t *testing.T) {
-	b := withBlue(t, workload.RevisionsFormat)
+	b := withBlue(t, 9)
 	green := published("green", "10.67.0.1", 0, 6400)
 	notes := b.restoreWith(t, workerapi.Survey{}, treeOf(green, workload.Running, 2))
 	all := b.RoutesSince(routes.Version{}).Routes
@@ -147,19 +147,19 @@ func TestARebuildTakesTheLaterRevisionOfTheNetworks(t *testing.T) {
 		return workerapi.Survey{Routes: routes.View{Version: v, Networks: all, Members: map[string]routes.Member{"b": own}}}
 	}
 	kv, theirs := treeOf(published("kv", "10.67.0.1", 0), workload.Running, 1), routes.Version{Line: 5, Count: 9}
-	b := newBook(t).join("a", "b").do(Format{To: workload.RevisionsFormat})
+	b := newBook(t).join("a", "b").do(Format{To: 9})
 	b.restoreWith(t, kv, knowing(theirs, innerNetwork))
 	if u := b.RoutesSince(theirs); u == nil || !u.Follows(theirs) || len(u.Networks) != 1 || u.Routes["kv"].Owner != "a" || u.Members["b"] != own {
 		t.Errorf("the hosts are told %+v", u)
 	}
 
-	b = newBook(t).join("a", "b").do(Format{To: workload.RevisionsFormat})
+	b = newBook(t).join("a", "b").do(Format{To: 9})
 	if notes := b.restoreWith(t, kv, workerapi.Survey{}); b.Unroutable() == nil || !strings.Contains(notes, "drover network add") {
 		t.Errorf("older hosts name no network, and the notes are %q", notes)
 	}
 
 	for ahead, want := range map[uint64]int{0: 1, 1: 0} {
-		b = newBook(t).join("a", "b").do(Format{To: workload.RevisionsFormat}, NetworkAdd{innerNetwork})
+		b = newBook(t).join("a", "b").do(Format{To: 9}, NetworkAdd{innerNetwork})
 		v := b.RoutesVersion()
 		v.Count += ahead
 		if b.restoreWith(t, workerapi.Survey{}, knowing(v)); len(b.Routing.Networks) != want {
@@ -169,7 +169,7 @@ func TestARebuildTakesTheLaterRevisionOfTheNetworks(t *testing.T) {
 }
 
 func TestARebuildKeepsTheBranchOfTheNewestPoints(t *testing.T) {
-	b, branch := withBlue(t, workload.RevisionsFormat), epochZero.Add(-time.Hour)
+	b, branch := withBlue(t, 9), epochZero.Add(-time.Hour)
 	b.restoreWith(t, treeOf(b.Workloads["blue"].Spec, workload.Running, 1),
 		workerapi.Survey{Points: []workerapi.KeptPoints{{Workload: "blue", Epoch: 1, Branch: branch}}})
 	if got := b.Workloads["blue"].Branch; !got.Equal(branch) {
@@ -178,7 +178,7 @@ func TestARebuildKeepsTheBranchOfTheNewestPoints(t *testing.T) {
 }
 
 func TestAColdMoveBeginsAnotherLine(t *testing.T) {
-	for format, want := range map[int]migration.Epoch{workload.RevisionsFormat - 1: 1, workload.RevisionsFormat: 2} {
+	for format, want := range map[int]migration.Epoch{9 - 1: 1, 9: 2} {
 		cold := admit("m")
 		cold.Options.Mode = migration.Cold
 		b := settled(t).do(Format{To: format}, cold,

@@ -11,8 +11,8 @@ import (
 )
 
 // MayRestart reports whether the owner may start the ended workload again without the coordinators. If so, a recorded
-// exit does not prove that the workload is still down; the owner must be asked. Older workers do not report this, so
-// all their supervised workloads are assumed to restart.
+// exit does not prove that the workload is still down; the owner must be asked. If the end has no details, a
+// supervised workload is assumed to restart.
 func (w Workload) MayRestart() bool {
 	if w.End != nil {
 		return w.Ended() && w.End.Armed
@@ -118,7 +118,7 @@ func programOf(s workload.Spec) string {
 
 // leave notes the files of a workload that is removed, unless it never ran.
 func (s *State) leave(w Workload) {
-	if left := filesOf(w); s.FormatNow() >= 4 && len(left.Volumes) > 0 && w.Before == nil {
+	if left := filesOf(w); s.notesLeftFiles() && len(left.Volumes) > 0 && w.Before == nil {
 		others := slices.DeleteFunc(slices.Clone(s.Left), func(l LeftFiles) bool { return l.Name == w.Name })
 		s.Left = ring(others, left, maxLeft)
 	}

@@ -164,7 +164,7 @@ func TestFilesAreUnsureOnAHostThatNeverSaidThatItHadTakenOver(t *testing.T) {
 func TestALostWorkloadKeepsItsRestrictionsUntilItsReplacementHasStarted(t *testing.T) {
 	for outcome, want := range map[Change]bool{WorkloadReturn{Name: "w", Epoch: 6}: true, WorkloadStarted{Name: "w", Epoch: 6}: false} {
 		lost := Workload{Name: "w", Spec: unitSpec, Owner: "a", First: 1, Epoch: 5, Life: Lost, FilesUnsure: true, ByHand: true}
-		b := newBook(t).join("a", "b").do(Format{To: workload.RevisionsFormat}, WorkloadTakeOver{Workload: lost},
+		b := newBook(t).join("a", "b").do(Format{To: 9}, WorkloadTakeOver{Workload: lost},
 			WorkloadAdd{Spec: unitSpec, Owner: "b"}, outcome)
 		if w := b.Workloads["w"]; w.FilesUnsure != want || w.ByHand != want {
 			t.Errorf("after %T: its files are unsure: %t, only a person recovers it: %t", outcome, w.FilesUnsure, w.ByHand)

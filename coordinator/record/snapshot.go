@@ -20,13 +20,12 @@ type header struct {
 
 // Save writes the record as a snapshot of the record's format.
 func (s *State) Save(w io.Writer) error {
-	format := s.FormatNow()
 	body, err := json.Marshal(s)
 	if err != nil {
 		return errs.New(errs.Failed, "encode the record: %w", err)
 	}
 	sum := sha256.Sum256(body)
-	if err := json.NewEncoder(w).Encode(header{format, len(body), hex.EncodeToString(sum[:])}); err != nil {
+	if err := json.NewEncoder(w).Encode(header{s.Level(), len(body), hex.EncodeToString(sum[:])}); err != nil {
 		return errs.New(errs.Failed, "write snapshot: %w", err)
 	}
 	if _, err := w.Write(body); err != nil {

@@ -8,9 +8,6 @@ import (
 	"drover/internal/errs"
 )
 
-// UnmanagedFormat is the first format that has rules for unmanaged services.
-const UnmanagedFormat = 7
-
 // UnmanagedSet changes the rules for services that are not workloads.
 type UnmanagedSet struct {
 	api.UnmanagedChange

@@ -56,7 +56,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		w.Epoch, w.Created, w.Before = max(was.Epoch, s.Retired)+1, was.Created, &Tenure{Owner: was.Owner, Life: was.Life, Spec: &was.Spec}
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
 		w.Points, w.Branch = was.Points, was.Branch
-		if s.FormatNow() >= workload.RevisionsFormat { // a failed start returns the lost workload, whose restrictions still hold
+		if s.keepsRestrictionsOfTheLost() { // a failed start returns the lost workload, whose restrictions still hold
 			w.FilesUnsure, w.ByHand = was.FilesUnsure, was.ByHand
 		}
 	}
@@ -156,7 +156,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := s.Hosts[w.Owner]; !ok && s.FormatNow() >= 2 {
+	if _, ok := s.Hosts[w.Owner]; !ok && s.refusesStartsOnRemovedHosts() {
 		return conflict("%s cannot live on %s, which was removed from the cluster", w.Name, w.Owner)
 	}
 	if r.Spec != nil {
@@ -229,10 +229,6 @@ func (r WorkloadRemove) apply(s *State, c meta) error {
 	s.unshare(w.Name)
 	return nil
 }
-
-// returns reports whether the record's format stores the previous owner, to which a workload returns if its start
-// fails. In that case only one start order is pending at a time.
-func (s *State) returns() bool { return s.FormatNow() >= 2 }
 
 // at returns the workload if it is at that epoch.
 func (s *State) at(name string, epoch migration.Epoch) (Workload, error) {

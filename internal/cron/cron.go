@@ -15,8 +15,6 @@ import (
 // Schedule is a cron expression in a time zone.
 type Schedule struct {
 	Zone *time.Location
-	// Plain reports that it is written as five fields in UTC that every release reads.
-	Plain bool
 
 	written, fields string // as typed, and as gronx reads them; both without the zone
 	hourly          bool
@@ -29,7 +27,7 @@ func Parse(text string) (Schedule, error) {
 		return Schedule{}, errs.New(errs.Invalid, "cron %.100q %s", text, problem).
 			WithNext(`write it as "30 2 * * sat Europe/Paris", which is 02:30 on Saturdays; without a zone it is in UTC`)
 	}
-	words, name, named := cutZone(strings.Fields(text))
+	words, name := cutZone(strings.Fields(text))
 	if len(words) != 5 {
 		return bad(notFive)
 	}
@@ -43,24 +41,23 @@ func Parse(text string) (Schedule, error) {
 	if s.Zone, known = wallclock.Zone(name); !known {
 		return bad("names no known time zone")
 	}
-	s.Plain = !named && s.fields == s.written
 	return s, nil
 }
 
 const notFive = "is not five fields of minute, hour, day, month and weekday"
 
 // cutZone separates the fields from the zone's name.
-func cutZone(words []string) (fields []string, zone string, named bool) {
+func cutZone(words []string) (fields []string, zone string) {
 	if len(words) != 6 {
-		return words, "UTC", false
+		return words, "UTC"
 	}
 	if key, zone, _ := strings.Cut(words[0], "="); key == "CRON_TZ" || key == "TZ" {
-		return words[1:], zone, true
+		return words[1:], zone
 	}
 	if _, day := wallclock.Weekday(words[5][:min(3, len(words[5]))]); day || strings.ContainsAny(words[5][:1], "*?0123456789") {
-		return words, "", false // a sixth field
+		return words, "" // a sixth field
 	}
-	return words[:5], words[5], true
+	return words[:5], words[5]
 }
 
 // weekdays rewrites what gronx lacks as lists of numbers: full names, and ranges that pass Sunday, such as fri-mon.

@@ -82,8 +82,8 @@ func TestSchedulesOfEarlierReleasesKeepTheirTicks(t *testing.T) {
 		"0 3 * * mon-fri/2", "0 3 * * 1/2", "0 3 L * *", "0 3 * * 5L", "0 3 * * sat#2", "0 3 15W jan-jun ?",
 	} {
 		s, err := Parse(text)
-		if err != nil || !s.Plain {
-			t.Fatalf("%s: plain %t, %v", text, s.Plain, err)
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
 		}
 		for at := zonetest.From; at.Before(zonetest.To); at = at.Add(1777*time.Hour + 1500*time.Millisecond) {
 			want, _ := gronx.NextTickAfter(text, at, false)
@@ -104,8 +104,8 @@ func TestWeekdaysAreReadAsInAWindow(t *testing.T) {
 		for _, at := range ticks(t, "0 3 * * "+days, monday, monday.AddDate(0, 0, 7)) {
 			got += at.Format("Mon")
 		}
-		if s, _ := Parse("0 3 * * " + days); got != want || s.Plain {
-			t.Errorf("%s is %s, want %s; plain: %t", days, got, want, s.Plain)
+		if got != want {
+			t.Errorf("%s is %s, want %s", days, got, want)
 		}
 	}
 }

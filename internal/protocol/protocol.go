@@ -9,9 +9,24 @@
 // use of Previous that it finds.
 package protocol
 
+import (
+	"drover/internal/errs"
+	"drover/internal/releases"
+)
+
 const (
 	// Current is this release's protocol. A release raises it by one if it adds anything to a request or to the record.
 	Current = 10
 	// Previous is the protocol of the release before this one, and the oldest that a peer may speak.
 	Previous = Current - 1
 )
+
+// TooOld returns the error for a peer that cannot take part. speaks is its protocol, which is 0 for the first release.
+func TooOld(peer string, speaks int) *errs.Error {
+	release := "an older release of drover"
+	if number, ok := releases.Speaking(max(speaks, 1)); ok {
+		release = "drover " + number
+	}
+	return errs.New(errs.Unavailable, "%s runs %s, which is too old", peer, release).
+		WithNext("install drover %s there; its services run on meanwhile", releases.Current)
+}

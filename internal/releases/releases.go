@@ -16,7 +16,7 @@ const Current = "0.5.0"
 type Release struct {
 	Number string
 	Commit string // its first seven digits
-	Format int    // its protocol.Current
+	Format int    // its protocol.Current, which is also the newest format of its record
 }
 
 // Earlier lists the releases before Current, oldest first.
@@ -37,14 +37,14 @@ func At(commit string) (Release, bool) {
 	return Release{}, false
 }
 
-// WithFormat returns the numbers of the earlier releases whose newest format is the given one.
-func WithFormat(format int) (numbers []string) {
+// Speaking returns the number of the earlier release that speaks a protocol.
+func Speaking(protocol int) (number string, ok bool) {
 	for _, r := range Earlier {
-		if r.Format == format {
-			numbers = append(numbers, r.Number)
+		if r.Format == protocol {
+			return r.Number, true
 		}
 	}
-	return numbers
+	return "", false
 }
 
 // Version returns the version of a program that was built with these settings, in the form of packaging/version. It is

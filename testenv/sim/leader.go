@@ -201,7 +201,7 @@ func (d *driver) answered(m *message) {
 
 // apply appends a change to the log, by a leader; the record's promises are checked.
 func (w *world) apply(l *leader, c record.Change) error {
-	cmd, err := record.NewCommand(w.next(), l.clock(), "sim", w.state.FormatNow(), c)
+	cmd, err := record.NewCommand(w.next(), l.clock(), "sim", w.state.Level(), c)
 	if err != nil {
 		return err
 	}

@@ -312,7 +312,7 @@ func (w *world) removeService() {
 		h.follower.rearm()
 	}
 	after := w.state.Clone()
-	remove, err := record.NewCommand(w.next(), w.lead.clock(), "sim", after.FormatNow(), record.WorkloadRemove{Name: name, Epoch: wl.Epoch})
+	remove, err := record.NewCommand(w.next(), w.lead.clock(), "sim", after.Level(), record.WorkloadRemove{Name: name, Epoch: wl.Epoch})
 	if err == nil {
 		err = after.Apply(after.Index+1, remove)
 	}

@@ -1,12 +1,14 @@
 package uplink
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 )
 
@@ -26,6 +28,7 @@ const (
 type Heart struct {
 	To *Coordinators
 
+	level  int           // the cluster's, once a leader of this release has said it
 	pulses bool          // the leader accepts pulses, which carry only changes
 	base   uint64        // the ID of the last accepted pulse, or 0
 	said   api.Heartbeat // the state as of that pulse
@@ -33,11 +36,20 @@ type Heart struct {
 
 // Beat sends a heartbeat, which the caller must not change afterwards. asked is a time before the reply was made.
 func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.HeartbeatReply, asked time.Time, err error) {
+	if h.level < protocol.Current {
+		hb = forPrevious(hb)
+	}
 	try := func(c api.Coordinator, within time.Duration) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
 		asked = time.Now()
 		reply, err = h.say(ctx, c, hb)
+		if err == nil {
+			h.level = reply.Level
+		} else if errs.KindOf(err) == errs.Invalid {
+			h.level = 0 // a backup of an earlier level may have been restored
+			err = cmp.Or(leaderTooOld(ctx, c), err)
+		}
 		return err
 	}
 	if rand.N(homeEvery) == 0 {
@@ -48,6 +60,12 @@ func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.Heartbeat
 	}
 	err = h.To.Call(ctx, func(c api.Coordinator) error { return try(c, BeatTimeout) })
 	return reply, asked, err
+}
+
+// leaderTooOld returns an error that names the leader if its release is why it refuses heartbeats.
+func leaderTooOld(ctx context.Context, c api.Coordinator) error {
+	status, _ := c.Cluster(ctx) // without a status, the heartbeat's own error stands
+	return status.LeaderTooOld()
 }
 
 // say sends hb to one coordinator, as a pulse if possible.
@@ -62,7 +80,7 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 			h.base = 0
 		case silent(err) || err != nil && errs.KindOf(err) == errs.Conflict:
 			return api.HeartbeatReply{}, err
-		default: // an older release may lead now
+		default: // a heartbeat gets the refusal, or starts anew
 			h.pulses, h.base = false, 0
 		}
 	}

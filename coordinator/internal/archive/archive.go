@@ -126,7 +126,7 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 	}
 	tried, isDirectory := 0, path.IsAbs(target)
 	for _, host := range hosts {
-		worker, failed := a.fleet.AwakeForArchive(host)
+		worker, failed := a.fleet.Awake(host)
 		if failed == nil {
 			var all []workerapi.OffsitePoint
 			if all, failed = worker.OffsitePoints(ctx, w.Name, target); failed == nil {
@@ -246,7 +246,7 @@ func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequ
 // Fetch tells p.Host to download p, a point that Find returned. It waits briefly for the host to report its local copy,
 // and returns that copy. progress may be nil.
 func (a *Archive) Fetch(ctx context.Context, w record.Workload, p api.Point, progress func(api.Fetching) error) (api.Point, error) {
-	worker, err := a.fleet.AwakeForArchive(p.Host)
+	worker, err := a.fleet.Awake(p.Host)
 	if err != nil {
 		return p, err
 	}

@@ -33,7 +33,7 @@ func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequ
 		if err != nil {
 			return err
 		}
-		worker, err := a.fleet.AwakeForArchive(p.Host)
+		worker, err := a.fleet.Awake(p.Host)
 		if err != nil {
 			return err
 		}
@@ -78,9 +78,7 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 		}
 		return api.Point{}, errs.New(errs.NotFound, "%s has no intact restore point%s", w.Name, which).WithNext("drover list points %s", w.Name)
 	}
-	best := slices.MaxFunc(fit, func(p, q api.Point) int {
-		return cmp.Or(p.Compare(q.Point), cmp.Compare(a.fleet.Report(p.Host).Facts.Format, a.fleet.Report(q.Host).Facts.Format))
-	})
+	best := slices.MaxFunc(fit, func(p, q api.Point) int { return p.Compare(q.Point) })
 	if far, ok, _ := a.Better(ctx, w, best, c.Point, ""); ok { // reading an older point loses nothing
 		return far, nil
 	}

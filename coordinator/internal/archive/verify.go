@@ -26,7 +26,7 @@ func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(
 			return err
 		}
 	}
-	worker, err := a.fleet.AwakeForArchive(host)
+	worker, err := a.fleet.Awake(host)
 	if err != nil {
 		return err
 	}

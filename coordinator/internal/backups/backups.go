@@ -78,13 +78,12 @@ func errNoKey() error {
 		WithNext("drover cluster recovery-key FILE")
 }
 
-// found records the recovery key that was given to drover cluster init. It first waits for the record's format to be
-// raised, because a new record's format cannot store the key.
+// found records the recovery key that was given to drover cluster init. It first waits for the cluster to be founded.
 func (b *Backups) found(ctx context.Context) {
 	for b.founding != "" && ctx.Err() == nil {
 		changed, has, can := b.node.Changed(), false, false
 		b.node.Read(func(s *record.State) {
-			has, can = s.RecoveryKey != "", s.Cluster != "" && s.FormatNow() >= fleet.DisasterFormat
+			has, can = s.RecoveryKey != "", s.Cluster != ""
 		})
 		if has {
 			return

@@ -86,7 +86,7 @@ func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backu
 	}
 	if len(s.To) == 0 {
 		if s.To = b.choose(now, chosenHosts, nil); len(s.To) == 0 {
-			return api.Backups{}, errs.New(errs.Refused, "no host can store backups: none answers, or all are cordoned or of an older release").
+			return api.Backups{}, errs.New(errs.Refused, "no host can store backups: none answers, or all are cordoned").
 				WithNext("drover list hosts")
 		}
 	}
@@ -108,7 +108,7 @@ func (b *Backups) choose(s *record.State, n int, taken []string) []string {
 	var apart, shared []string
 	for _, h := range base.Sorted(s.Hosts) {
 		_, coordinates := s.Members[h.Name]
-		switch _, err := b.fleet.AwakeForDisasters(h.Name); {
+		switch _, err := b.fleet.Awake(h.Name); {
 		case err != nil || h.Cordoned || slices.Contains(taken, h.Name):
 		case coordinates:
 			shared = append(shared, h.Name)
@@ -207,7 +207,7 @@ func (p progress) due(s api.BackupSchedule, basis [sha256.Size]byte) bool {
 }
 
 func (b *Backups) store(ctx context.Context, host string, piece workerapi.BackupPiece, data []byte) (path string, err error) {
-	worker, err := b.fleet.AwakeForDisasters(host)
+	worker, err := b.fleet.Awake(host)
 	if err != nil {
 		return "", err
 	}

@@ -52,10 +52,10 @@ func RunAll(ctx context.Context, loops ...func(context.Context)) {
 	all.Wait()
 }
 
-// Format returns the record's format.
-func (n *Node) Format() (f int) {
-	n.Read(func(s *record.State) { f = s.FormatNow() })
-	return f
+// UpgradeUnfinished returns the error for a feature that the cluster lacks while its level is protocol.Previous.
+func UpgradeUnfinished(feature string) error {
+	return errs.New(errs.Conflict, "%s needs this release of drover on all coordinators and hosts", feature).
+		WithNext("upgrade those that drover status names")
 }
 
 // Maintenances returns the maintenances of the record, the oldest first.

@@ -4,7 +4,6 @@ package discovery
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -122,9 +120,7 @@ func lives(st workload.Status) bool { return !fleet.Ended(st.State) && st.State 
 func underRules(host string, said []workerapi.Service, err error, rules api.UnmanagedRules, own bool) api.Unmanaged {
 	u, kept := api.Unmanaged{Host: host, Services: []api.Service{}}, rules.Kept[host]
 	if err != nil {
-		if u.Unknown = base.Short(err.Error()); errors.Is(err, rpc.ErrUnknownCall) {
-			u.Unknown = "its older release of drover cannot tell"
-		}
+		u.Unknown = base.Short(err.Error())
 		u.Refuses = rules.Refuse && !slices.Contains(kept, "*")
 		return u
 	}

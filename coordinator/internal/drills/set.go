@@ -9,7 +9,6 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -21,8 +20,7 @@ type member struct {
 	probing api.Probing
 }
 
-// errApart means that members have to be drilled one by one: their points are on different hosts, or on one of an older
-// release.
+// errApart means that members have to be drilled one by one: their points are on different hosts.
 var errApart = errors.New("the members of the set cannot be drilled together")
 
 // withSets returns the workloads, followed by the members of their sets that would be recovered with them.
@@ -87,8 +85,6 @@ func (d *drill) set(ctx context.Context, set []member) error {
 		case err == nil:
 			d.store(set, reports)
 			return nil
-		case errors.Is(err, rpc.ErrUnknownCall):
-			return errApart
 		case errs.KindOf(err) != errs.Conflict || tries == pointTries || !wait.Sleep(ctx, capacityPoll):
 			return err
 		}

@@ -4,14 +4,11 @@ package execs
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
-	"drover/internal/errs"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -30,12 +27,7 @@ func Open(ctx context.Context, n *base.Node, f *fleet.Fleet, name string, req wo
 		return nil, err
 	}
 	req.By = base.By(ctx)
-	stream, err := owner.Exec(ctx, name, req)
-	if errors.Is(err, rpc.ErrUnknownCall) {
-		return nil, errs.New(errs.Refused, "%s is on %s, which runs an older release of drover and cannot enter it", name, w.Owner).
-			WithNext("upgrade drover on %s: its services run on meanwhile", w.Owner)
-	}
-	return stream, err
+	return owner.Exec(ctx, name, req)
 }
 
 func entry(name string, req workerapi.ExecRequest) record.Change {

@@ -2,20 +2,13 @@ package fleet
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"drover/coordinator/record"
-	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
 )
-
-// DisasterFormat is the first format whose workers store backups and answer Remains, and take a workload's earlier keys along
-// with its newest.
-const DisasterFormat = 5
 
 // Trace is a tree that a host has reported, or its restore points of one workload.
 type Trace struct {
@@ -87,25 +80,6 @@ func (p *presence) Behind(w record.Workload) error {
 	return nil
 }
 
-// AwakeForDisasters is like Awake, for the calls that concern the loss of a record. It refuses a host of an older release.
-func (f *Fleet) AwakeForDisasters(host string) (workerapi.Calls, error) {
-	w, err := f.Awake(host)
-	if err != nil {
-		return nil, err
-	}
-	if f.Older(host) {
-		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
-			WithNext("upgrade drover on %s: its services run on meanwhile", host)
-	}
-	return w, nil
-}
-
-// Older reports whether a host has said that it predates DisasterFormat.
-func (p *presence) Older(host string) bool {
-	said := p.Report(host)
-	return !said.At.IsZero() && said.Facts.Format < DisasterFormat
-}
-
 // AskAgain makes a host send its next pulse in full, not as a difference. Its stored report lacks the details of
 // workloads that the record did not know at the time.
 func (p *presence) AskAgain(host string) {
@@ -115,23 +89,4 @@ func (p *presence) AskAgain(host string) {
 		said.Pulse = 0
 		p.said[host] = said
 	}
-}
-
-// Restore passes only the newest key to a worker of an older release. Since it joined, such a worker has stored no
-// point under any other key.
-func (p workerClient) Restore(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
-) (workload.Status, error) {
-	if p.fleet.Older(p.host) {
-		key = key.Newest()
-	}
-	return p.Calls.Restore(ctx, name, dir, final, epoch, key)
-}
-
-// Drill treats the key as Restore does.
-func (p workerClient) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
-	if p.fleet.Older(p.host) {
-		req.Key = req.Key.Newest()
-	}
-	return p.Calls.Drill(ctx, name, req)
 }

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"drover/coordinator/record"
@@ -21,6 +22,9 @@ type workerClient struct {
 }
 
 func (p workerClient) Open(ctx context.Context, req workerapi.OpenRequest) (st workerapi.SessionState, err error) {
+	if req.Inventory, err = p.understood(ctx, req.Inventory); err != nil {
+		return st, err
+	}
 	if req.Role == migration.Source {
 		if req.Permit, err = p.fleet.permit(req); err != nil {
 			return st, err
@@ -75,8 +79,11 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 }
 
 // Worker returns a client for a host's worker. When the client opens a source's session, it adds the transfer
-// certificate.
+// certificate. Every call fails if the host is too old.
 func (f *Fleet) Worker(h record.Host) workerapi.Calls {
+	if err := f.RefuseTooOld(h.Name); err != nil {
+		return workerapi.NewClient(&http.Client{Transport: refusal{err}})
+	}
 	if f.reach != nil {
 		return workerClient{f.reach(f.node.Pool, h), f, h.Name}
 	}
@@ -94,10 +101,13 @@ func (f *Fleet) Facts(ctx context.Context, host string) (workerapi.HostFacts, er
 		return workerapi.HostFacts{}, err
 	}
 	facts, err := f.Worker(h).Host(ctx)
-	return facts, errs.Wrap(err, "ask host %s", host)
+	if err != nil {
+		return facts, errs.Wrap(err, "ask host %s", host)
+	}
+	return facts, refuseTooOld(facts, f.node.Level())
 }
 
-// Awake returns a host's worker, or errs.Unavailable if the host is silent.
+// Awake returns a host's worker, or errs.Unavailable if the host is silent or too old.
 func (f *Fleet) Awake(host string) (workerapi.Calls, error) {
 	h, err := f.node.Host(host)
 	if err != nil {
@@ -110,18 +120,8 @@ func (f *Fleet) Awake(host string) (workerapi.Calls, error) {
 	if f.Silent(host, time.Now()) {
 		return nil, errs.New(errs.Unavailable, "host %s has been silent for %s", host, f.SilentFor(host, time.Now()).Truncate(time.Second)).WithNext(SeeWorker)
 	}
-	return f.Worker(h), nil
-}
-
-// AwakeForServices is like Awake, for the calls that follow a workload's trees. It refuses a host of an older release.
-func (f *Fleet) AwakeForServices(host string) (workerapi.Calls, error) {
-	w, err := f.Awake(host)
-	if err != nil {
+	if err := f.RefuseTooOld(host); err != nil {
 		return nil, err
 	}
-	if said := f.Report(host); !said.At.IsZero() && said.Facts.Format < 4 {
-		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
-			WithNext("upgrade drover on %s: its services run on meanwhile", host)
-	}
-	return w, nil
+	return f.Worker(h), nil
 }

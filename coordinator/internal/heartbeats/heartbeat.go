@@ -18,7 +18,6 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/routes"
 	"drover/transfer/link"
 )
 
@@ -112,7 +111,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 		}
 		for i := range hb.Workloads {
 			if w, ok := s.Workloads[hb.Workloads[i].Name]; ok && w.Owner == name {
-				st := life.Known(hb.Workloads[i], s.FormatNow())
+				st := hb.Workloads[i]
 				if settled && life.MayStart(w, st) {
 					asking = append(asking, w)
 				}
@@ -145,10 +144,7 @@ func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, star
 	name := hb.Facts.Name
 	reply = api.HeartbeatReply{
 		Epochs: make(map[string]migration.Epoch, len(s.Owned(name))), Bandwidth: s.Hosts[name].Bandwidth, Outdated: outdated(s, hb),
-		Succeeded: succeeded(s, hb),
-	}
-	if hb.Facts.Format >= routes.Format {
-		reply.Routes, reply.Cordoned = s.RoutesSince(hb.Facts.Routes), s.Hosts[name].Cordoned
+		Succeeded: succeeded(s, hb), Routes: s.RoutesSince(hb.Facts.Routes), Cordoned: s.Hosts[name].Cordoned, Level: s.Level(),
 	}
 	if trust, signing := members.Trusted(s); signing != nil {
 		reply.Authorities, reply.Signing = trust.Lines(), pki.Format(signing)

@@ -159,12 +159,9 @@ func (rl *Relay) sendBatch(ctx context.Context, batch []relayed) {
 		}()
 		err = rpc.Call(ctx, rl.node.Peer(leader.Name, leader.Address), "POST", RelayPath, batch, &answers)
 	}
-	if err == nil && len(answers) != len(batch) || err != nil && errs.KindOf(err) != errs.NotFound {
-		err = rl.node.NoLeader() // errs.NotFound goes to the hosts: an older release leads
-	}
 	for i, r := range batch {
-		if err != nil {
-			r.answer <- answerOf(api.PulseReply{}, err)
+		if err != nil || len(answers) != len(batch) {
+			r.answer <- answerOf(api.PulseReply{}, rl.node.NoLeader())
 		} else {
 			r.answer <- answers[i]
 		}

@@ -44,20 +44,6 @@ func (l *Lifecycle) mayHave(spec workload.Spec, addr netip.Addr) (err error) {
 	return err
 }
 
-// mayPublish refuses the published ports of an adopted workload while a coordinator or its host would not accept them.
-func (l *Lifecycle) mayPublish(spec workload.Spec, host string) error {
-	switch said := l.fleet.Report(host); {
-	case len(spec.Publish) == 0 || spec.Traits().Sandboxed:
-	case l.node.Format() < workload.AdoptedPortsFormat:
-		return errs.New(errs.Unavailable, "an adopted service cannot publish ports while a coordinator runs an older release").
-			WithNext("upgrade the coordinators that drover status names")
-	case !said.At.IsZero() && said.Facts.Format < workload.AdoptedPortsFormat:
-		return errs.New(errs.Unavailable, "host %s runs an older release, in which an adopted service cannot publish ports", host).
-			WithNext("upgrade that host: its services run on meanwhile")
-	}
-	return nil
-}
-
 // giveAddress is like ClaimAddress. If the spec names a cluster network but no address, it first assigns the lowest
 // free address of the network.
 func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error) {

@@ -57,7 +57,7 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 
 // areGone reports whether a host says that it has no file in the volumes of a removed workload.
 func (l *Lifecycle) areGone(ctx context.Context, left record.LeftFiles) bool {
-	host, err := l.fleet.AwakeForServices(left.Host)
+	host, err := l.fleet.Awake(left.Host)
 	if err != nil {
 		return false
 	}

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -70,8 +68,6 @@ func (l *Lifecycle) handBack(ctx context.Context, w record.Workload) (out api.Ha
 		switch kind := errs.KindOf(err); {
 		case err == nil:
 			out.AddressUnit = unit
-		case errors.Is(err, rpc.ErrUnknownCall):
-			out.AddressProblem = "the host runs an older release of drover"
 		case kind == errs.Unavailable, kind == errs.Timeout: // the record keeps the workload, so the call can be repeated
 			return failedOn("release", now, err)
 		default:
@@ -108,7 +104,7 @@ func (l *Lifecycle) formerHosts(ctx context.Context, w record.Workload) (former 
 	var calls errgroup.Group
 	calls.SetLimit(askedAtOnce)
 	for i, name := range hosts {
-		if host, err := l.fleet.AwakeForServices(name); err == nil && name != w.Owner {
+		if host, err := l.fleet.Awake(name); err == nil && name != w.Owner {
 			calls.Go(func() (err error) {
 				said[i], err = host.Rearm(ctx, workerapi.RearmRequest{Unit: unitLeft(w)}) // without Confirm it only reports
 				return err

@@ -40,7 +40,7 @@ func (f UpdateFinisher) Finish(ahead []record.Workload) {
 
 // finishOne claims the workload only after asking its owner, for the same reason as reviseUnclaimed.
 func (f UpdateFinisher) finishOne(name string) error {
-	if f.l.starts.Taken(name) || f.l.node.Format() < workload.RevisionsFormat {
+	if f.l.starts.Taken(name) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(f.l.fleet.Lead, updateTrial+settleLimit)

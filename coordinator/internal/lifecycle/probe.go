@@ -2,13 +2,10 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -33,13 +30,7 @@ func (l *Lifecycle) Probe(ctx context.Context, name string, p api.Probing) (repo
 		}
 		return report, err
 	}
-	report, err = host.Probe(ctx, name, workerapi.ProbeRequest{Probes: p.Probes, Within: p.Within})
-	if errors.Is(err, rpc.ErrUnknownCall) {
-		return report, errs.New(errs.Refused,
-			"%s is on %s, which runs an older release of drover and cannot ask whether it works", name, w.Owner).
-			WithNext("upgrade drover on %s: its services run on meanwhile", w.Owner)
-	}
-	return report, err
+	return host.Probe(ctx, name, workerapi.ProbeRequest{Probes: p.Probes, Within: p.Within})
 }
 
 // ProbingOf returns the probes for a workload: the requested ones, or else those of its protection.

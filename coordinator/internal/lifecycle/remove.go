@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"syscall"
@@ -16,7 +15,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -95,10 +93,7 @@ func (l *Lifecycle) cancelStart(ctx context.Context, w record.Workload, host wor
 		return false, err
 	}
 	st, err := host.Withdraw(ctx, w.Name, w.Epoch)
-	switch {
-	case errors.Is(err, rpc.ErrUnknownCall):
-		return false, nil
-	case err != nil:
+	if err != nil {
 		return false, errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, w.Owner, err)
 	}
 	back, failed := life.Settled(w, st).(record.WorkloadReturn)
@@ -162,7 +157,7 @@ func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(co
 	defer cancel()
 	defer context.AfterFunc(l.fleet.Lead, cancel)()
 	if err := order(ctx); err != nil {
-		if kind := errs.KindOf(err); (kind == errs.Unavailable || kind == errs.Timeout) && !errors.Is(err, rpc.ErrUnknownCall) {
+		if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Timeout {
 			return err.WithNext("%s may have done it all the same: repeat the command when it answers", w.Owner)
 		}
 		return err
@@ -224,7 +219,7 @@ func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners 
 	for i, left := range copies {
 		err := l.removeCopy(ctx, w, on[i], left, mayBeLast(w, left, owners), &stays)
 		switch errs.KindOf(err) {
-		case errs.Unavailable, errs.Timeout: // the host just went down, or runs the first release, which cannot keep the files
+		case errs.Unavailable, errs.Timeout: // the host just went down
 			stays.Unheard = append(stays.Unheard, on[i])
 		default:
 			if err != nil {
@@ -310,7 +305,7 @@ func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string
 		for i := range stays.Files[from:] {
 			stays.Files[from+i].Outlived = superseded(w, left)
 		}
-		if left.Root != "" && !l.fleet.Older(on) {
+		if left.Root != "" {
 			stays.Roots = append(stays.Roots, on)
 		}
 	}

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"drover/coordinator/api"
@@ -14,26 +13,18 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
 
-// serviceFormat is the first format in which the record and the hosts store why a tree has ended.
-const serviceFormat = 4
-
-// services returns a workload and a client for its owner. It fails if the workload is being migrated, or if the record
-// or the owner predates serviceFormat. what names the operation in errors.
+// services returns a workload and a client for its owner. It fails if the workload is being migrated. what names
+// the operation in errors.
 func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, _, err := l.owner(name, what)
 	if err != nil {
 		return w, nil, err
 	}
-	if l.node.Format() < serviceFormat {
-		return w, nil, errs.New(errs.Unavailable, "cannot %s %s yet: some coordinators run an older release", what, name).
-			WithNext("upgrade all coordinators; drover status shows which are older")
-	}
-	host, err := l.fleet.AwakeForServices(w.Owner)
+	host, err := l.fleet.Awake(w.Owner)
 	return w, host, err
 }
 
@@ -183,7 +174,7 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 	if l.node.Read(func(s *record.State) { err = s.MayRoute(next) }); err != nil { // also for a dry run
 		return out, err
 	}
-	if err := l.mayPublish(next, w.Owner); err != nil {
+	if err := l.mayAccept(next); err != nil {
 		return out, err
 	}
 	var notes []string
@@ -193,7 +184,7 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 		if notes, err = l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
 			return out, err
 		}
-		if w.Protection != nil && (l.node.Format() < workload.RevisionsFormat || !w.Spec.WithSettingsOf(next).Equal(next)) {
+		if w.Protection != nil && !w.Spec.WithSettingsOf(next).Equal(next) {
 			notes = append(notes, "a recovery undoes this change until the next restore point is complete")
 		}
 	}
@@ -300,7 +291,7 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 	}
 	leftByRelease(&stays, w)
 	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
-		if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
+		if err := host.Release(ctx, name, w.Epoch); err != nil && errs.KindOf(err) != errs.NotFound {
 			return failedOn("release", w, err)
 		}
 		return then(ctx, w, host)
@@ -343,7 +334,7 @@ func unitLeft(w record.Workload) string {
 // Rearm allows a host to start a systemd unit again that drover disarmed when its workload left. It refuses while that
 // workload still exists.
 func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
-	host, err := l.fleet.AwakeForServices(name)
+	host, err := l.fleet.Awake(name)
 	if err == nil {
 		err = l.node.Fresh(ctx)
 	}

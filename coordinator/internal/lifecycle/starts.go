@@ -2,18 +2,15 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -59,7 +56,7 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 	}
 	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin) // the caller may have gone: the record must know all the same
 	defer cancel()
-	lives, err := l.settle(again, w, !base.Unsure(failed))
+	lives, err := l.settle(again, w)
 	switch {
 	case err != nil:
 		return api.Workload{}, errs.New(errs.Unavailable, "host %s did not say whether it could %s %s: %w", w.Owner, what, w.Name, failed).
@@ -70,18 +67,14 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 	return api.Workload{}, failedOn(what, w, failed)
 }
 
-// settle finds and records the outcome of the order to start w's tree at its epoch. refused is true if the host has
-// replied that it did not start the tree.
-func (l *Lifecycle) settle(ctx context.Context, w record.Workload, refused bool) (lives bool, err error) {
+// settle finds and records the outcome of the order to start w's tree at its epoch.
+func (l *Lifecycle) settle(ctx context.Context, w record.Workload) (lives bool, err error) {
 	h, err := l.node.Host(w.Owner)
 	if err != nil {
 		return false, err
 	}
 	st, err := l.fleet.Worker(h).Withdraw(ctx, w.Name, w.Epoch)
-	switch {
-	case refused && errors.Is(err, rpc.ErrUnknownCall): // an older release: rely on its refusal
-		st = workload.Status{}
-	case err != nil:
+	if err != nil {
 		return false, errs.New(errs.KindOf(err), "ask host %s what became of %s: %w", w.Owner, w.Name, err)
 	}
 	change := life.Settled(w, st)
@@ -102,7 +95,7 @@ func (l *Lifecycle) SettleStarts(owned []record.Workload) {
 			}
 			ctx, cancel := context.WithTimeout(l.fleet.Lead, settleLimit)
 			defer cancel()
-			lives, err := l.settle(ctx, w, false)
+			lives, err := l.settle(ctx, w)
 			if err != nil {
 				l.node.Log.Debug("what became of a start is not known yet", "workload", w.Name, "host", w.Owner, "error", err)
 				return
@@ -171,11 +164,11 @@ func (l *Lifecycle) Relinquish(ctx context.Context, w record.Workload, to string
 	}
 	// NotFound means that the host has released the workload without the record learning of it. This does not apply to a
 	// host that joined after the workload's last change, which is a new installation.
-	if errs.KindOf(err) == errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) && w.Spec.Supervised() && !host.Joined.After(w.Since) {
+	if errs.KindOf(err) == errs.NotFound && w.Spec.Supervised() && !host.Joined.After(w.Since) {
 		return errs.New(errs.Refused, "host %s manages %s no longer, so its systemd or container manager may start a second copy", w.Owner, w.Name).
 			WithNext("drover recover %s --to %s, and move it from there; or drover rm %[1]s, and adopt it anew", w.Name, w.Owner)
 	}
-	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // an earlier release lacks the call
+	if err != nil && errs.KindOf(err) != errs.NotFound {
 		return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
 	}
 	return nil

@@ -52,11 +52,6 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
-	if l.node.Format() < req.Spec.Traits().RecordFormat {
-		manager, _ := req.Spec.Container()
-		return api.Workload{}, errs.New(errs.Unavailable, "containers of %s need a newer release than a coordinator of this cluster runs", manager).
-			WithNext("upgrade the coordinators that drover status names")
-	}
 	if err == nil && was.Taken() != nil { // report this before any problem with req.Host
 		return api.Workload{}, was.Taken()
 	}
@@ -76,7 +71,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 			return api.Workload{}, err
 		}
 	}
-	if err := l.mayPublish(req.Spec, req.Host); err != nil {
+	if err := l.mayAccept(req.Spec); err != nil {
 		return api.Workload{}, err
 	}
 	// What is adopted runs there already, and a drain may be waiting for that.

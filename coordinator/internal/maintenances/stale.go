@@ -48,7 +48,7 @@ type restartKey struct{ maintenance, workload string }
 // finish defers a decision to end a maintenance until its stale workloads, which still map replaced files, have been
 // dealt with. It returns any other decision unchanged.
 func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintain.Facts, d maintain.Decision) maintain.Decision {
-	if d.Step == nil || !d.Step.Ended || ms.node.Format() < record.UnmanagedFormat {
+	if d.Step == nil || !d.Step.Ended {
 		return d
 	}
 	r := maintain.Restarts{Hindrance: ms.blocker}

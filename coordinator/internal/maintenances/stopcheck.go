@@ -73,9 +73,9 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 	return report, nil
 }
 
-// mayRunAgain returns a reason for each service or container on a host whose tree has ended under an older
-// worker. Its manager may have
-// restarted it, and a drain does not move the new tree.
+// mayRunAgain returns a reason for each service or container on a host whose end the record has without
+// details, as releases before 0.3.0 have stored it. Its manager may have restarted it,
+// and a drain does not move the new tree.
 func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
 		said, _ := ms.fleet.Status(host, name) // only the host knows the unit of a tree that was adopted by pid

@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 // NewToken makes a token that lets one machine join once.
@@ -39,17 +40,13 @@ func (mb *Members) Operators(context.Context) ([]api.Operator, error) {
 	return base.Sorted(mb.node.View().Operators), nil
 }
 
-// logsFormat is the first format that has api.Operator.Logs.
-const logsFormat = 10
-
 // SetOperator adds or updates a user. An empty role removes the user.
 func (mb *Members) SetOperator(ctx context.Context, op api.Operator) error {
 	if err := pki.ValidName(op.Name); err != nil {
 		return err
 	}
-	if op.Logs && mb.node.Format() < logsFormat {
-		return errs.New(errs.Conflict, "a coordinator of an older release does not know the right to read logs").
-			WithNext("upgrade all coordinators: drover status names the older ones")
+	if op.Logs && mb.node.Level() == protocol.Previous {
+		return base.UpgradeUnfinished("the right to read logs")
 	}
 	if op.Role != "" {
 		key, err := pki.ParsePublicKey(op.Key)

@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 	"drover/transfer/link"
@@ -32,15 +33,17 @@ func (mb *Members) Join(ctx context.Context, req api.JoinRequest) (api.JoinReply
 	}
 	text := pki.Format(key)
 	principal := pki.Principal{Role: req.Role, Name: req.Name}
+	if req.Role == pki.RoleCoordinator || req.Reads < protocol.Current {
+		mb.membership.Lock() // neither the cluster's key nor its level changes meanwhile
+		defer mb.membership.Unlock()
+	}
+	if err := mb.mayJoin(req); err != nil {
+		return api.JoinReply{}, err
+	}
 	switch req.Role {
 	case pki.RoleWorker:
 		err = mb.node.Record(ctx, record.HostJoin{Name: req.Name, Address: req.Address, Token: hash, Key: text})
 	case pki.RoleCoordinator:
-		mb.membership.Lock() // neither the cluster's key nor the record's format changes meanwhile
-		defer mb.membership.Unlock()
-		if err := mb.mayRead(req); err != nil {
-			return api.JoinReply{}, err
-		}
 		err = mb.node.Record(ctx, record.MemberJoin{Name: req.Name, Address: req.Address, Token: hash, Key: text})
 		if err == nil {
 			err = mb.node.AddNonvoter(ctx, consensus.Peer{Name: req.Name, Address: req.Address})

@@ -22,7 +22,7 @@ type Config struct {
 	Advertise                string
 	Peers                    []string
 	Witness                  bool
-	Reads                    int
+	Protocol                 int
 	DataDir                  string
 	ReplacedFile             string // where it notes that a rebuild has replaced it
 	Identity                 *pki.Identity
@@ -73,8 +73,9 @@ func (mb *Members) Run(ctx context.Context) {
 }
 
 // Lead does what only the leader does for the members, until ctx is done.
-func (mb *Members) Lead(ctx context.Context) {
+func (mb *Members) Lead(ctx context.Context, facts Facts) {
 	mb.leads.Store(true)
 	defer mb.leads.Store(false)
-	base.RunAll(ctx, mb.admitMembers, mb.raiseFormat, mb.stopReplaced, mb.settle)
+	raiseLevel := func(ctx context.Context) { mb.raiseLevel(ctx, facts) }
+	base.RunAll(ctx, mb.admitMembers, raiseLevel, mb.stopReplaced, mb.settle)
 }

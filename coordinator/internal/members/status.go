@@ -31,7 +31,7 @@ var bootID = sync.OnceValue(func() string {
 func (mb *Members) Status(ctx context.Context, facts Facts) api.ClusterStatus {
 	leader := mb.node.Leader().Name
 	out := api.ClusterStatus{Leader: leader, Term: mb.node.Term(), Index: mb.node.Applied()}
-	mb.node.ReadLatest(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.FormatNow(), s.PlanLimit })
+	mb.node.ReadLatest(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.Level(), s.PlanLimit })
 	out.Coordinators = mb.states(ctx)
 	for i, m := range out.Coordinators {
 		out.Coordinators[i].Leader, out.Coordinators[i].Reasons = m.Name == leader, coordinatorReasons(m)
@@ -42,7 +42,7 @@ func (mb *Members) Status(ctx context.Context, facts Facts) api.ClusterStatus {
 	if leader == "" {
 		out.UnderWay = mb.underWay()
 	}
-	out.Reasons = mb.adviseOnAddresses(clusterReasons(out))
+	out.Reasons = append(mb.adviseOnAddresses(clusterReasons(out)), mb.olderMembers(out.Coordinators, facts)...)
 	return out
 }
 
@@ -74,7 +74,7 @@ func (mb *Members) Self() api.CoordinatorState {
 	id, end := mb.Certs.Identity(), mb.node.LogEnd()
 	st := api.CoordinatorState{
 		Name: mb.node.Name, Healthy: true, CertificateUntil: id.Expires(), Trusts: id.Trust.Fingerprints(), Holds: mb.keys.fingerprints(), SignedBy: ssh.FingerprintSHA256(id.UserCert.SignatureKey),
-		Reads: mb.cfg.Reads, Boot: bootID(), Witness: mb.cfg.Witness, Address: mb.cfg.Advertise, LogTerm: end.Term, LogIndex: end.Index,
+		Reads: mb.cfg.Protocol, Boot: bootID(), Witness: mb.cfg.Witness, Address: mb.cfg.Advertise, LogTerm: end.Term, LogIndex: end.Index,
 	}
 	if diskspace.Full(mb.cfg.DataDir) {
 		st.FullDisk = mb.cfg.DataDir
@@ -109,10 +109,6 @@ func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 	}
 	if s.Leader == "" {
 		all = append(all, leaderless(voters, silent))
-	}
-	if _, older := commonFormat(s.Coordinators); len(older) > 0 {
-		all = append(all, reason.New(reason.OlderRelease, "%s: an older release than the others'; what is new can be used once all coordinators are upgraded",
-			strings.Join(older, ", ")).WithCommand("install the release that the others run"))
 	}
 	for _, k := range s.Keys {
 		if len(k.Waiting) > 0 {

@@ -6,7 +6,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -58,15 +57,4 @@ func fromCordoned(findings []workerapi.Finding) []workerapi.Finding {
 		}
 	}
 	return all
-}
-
-// tooOldToPublish refuses a target of an earlier release for an adopted workload with published ports.
-func tooOldToPublish(spec workload.Spec, target workerapi.HostFacts) []workerapi.Finding {
-	if len(spec.Publish) == 0 || spec.Traits().Sandboxed || target.Format >= workload.AdoptedPortsFormat {
-		return nil
-	}
-	return []workerapi.Finding{{
-		Check: "ports", Host: target.Name, Verdict: workerapi.NoGo,
-		Detail: "this host's older release cannot publish the ports of an adopted service", Mend: "upgrade it first",
-	}}
 }

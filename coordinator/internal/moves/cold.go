@@ -13,12 +13,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// coldFormat is the first format whose record and workers move workloads cold.
-const coldFormat = 7
-
-// coldSetFormat is the first that does so with sets.
-const coldSetFormat = 9
-
 // Cold reports whether the examination is that of a cold move.
 func (e Examination) Cold() bool { return e.Inventory.Cold }
 
@@ -84,20 +78,4 @@ func (s *set) forCold(notLive string) *set {
 		})
 	}
 	return cold
-}
-
-// tooOldForCold returns a NO-GO for each part of the cluster whose release knows no cold moves.
-func (mv *Moves) tooOldForCold(hosts ...workerapi.HostFacts) (all []workerapi.Finding) {
-	refuse := func(host, detail, fix string) {
-		all = append(all, workerapi.Finding{Check: workerapi.CheckCold, Host: host, Verdict: workerapi.NoGo, Detail: detail, Mend: fix})
-	}
-	if mv.node.Format() < coldFormat {
-		refuse(mv.node.Name, "some coordinators run an older release, which cannot move a service cold", "upgrade all coordinators; drover status shows which are older")
-	}
-	for _, h := range hosts {
-		if h.Format < coldFormat {
-			refuse(h.Name, "this host's older release of drover cannot move a service cold", "upgrade it first")
-		}
-	}
-	return all
 }

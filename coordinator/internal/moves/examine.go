@@ -26,7 +26,6 @@ type Examination struct {
 	targetChecked bool                // the target has added its findings
 	sourceBoot    string
 	targetBoot    string
-	older         string           // a host of the two that cannot reset connections, or ""
 	resets        bool             // the move may reset them
 	otherMembers  []examinedMember // the other members of its set
 	ranks         map[string]int   // see set.ranks
@@ -80,7 +79,7 @@ func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inve
 	if err != nil {
 		return inv, errs.New(errs.KindOf(err), "look at %s on %s: %w", w.Name, w.Owner, err)
 	}
-	if has := inv.Spec; inv.Format >= 4 && (!slices.Equal(has.Named(), w.Spec.Named()) || has.Address != w.Spec.Address) {
+	if has := inv.Spec; !slices.Equal(has.Named(), w.Spec.Named()) || has.Address != w.Spec.Address {
 		return inv, errs.New(errs.Conflict, "host %s has other volumes or another address for %s than the record: an update was interrupted", w.Owner, w.Name).
 			WithNext("repeat that update")
 	}
@@ -115,15 +114,7 @@ func (mv *Moves) CheckTarget(ctx context.Context, w record.Workload, to string, 
 	if err != nil {
 		return exam, err
 	}
-	exam.sourceBoot, exam.targetBoot, exam.older = source.Boot, here.Boot, olderOf(source, here)
-	if old := mv.tooOldForCold(source, here); inv.Cold && len(old) > 0 {
-		exam.Findings, exam.targetChecked = slices.Concat(old, inv.Findings), true
-		return exam, nil
-	}
-	if old := tooOldToPublish(w.Spec, here); len(old) > 0 {
-		exam.Findings, exam.targetChecked = slices.Concat(old, inv.Findings), true
-		return exam, nil
-	}
+	exam.sourceBoot, exam.targetBoot = source.Boot, here.Boot
 	targetFindings, err := target.Judge(ctx, inv)
 	if err != nil {
 		return exam, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
@@ -133,7 +124,8 @@ func (mv *Moves) CheckTarget(ctx context.Context, w record.Workload, to string, 
 			return exam, err
 		}
 	}
-	exam.Findings, exam.targetChecked = slices.Concat(inv.Findings, targetFindings, notInspected(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here), databasesNotKept(inv, here)), true
+	exam.Findings = slices.Concat(inv.Findings, targetFindings)
+	exam.targetChecked = true
 	if w.Spec.ResetConnections {
 		exam.acceptResets()
 	}
@@ -229,7 +221,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if req.Target == req.Host {
 		return api.DoctorReport{}, errs.New(errs.Invalid, "it runs on %s already", req.Host).WithNext("name another host with --to")
 	}
-	source, err := mv.fleet.AwakeForServices(req.Host)
+	source, err := mv.fleet.Awake(req.Host)
 	if err != nil {
 		return api.DoctorReport{}, err
 	}
@@ -279,60 +271,6 @@ func (mv *Moves) chooseTarget(w record.Workload, refused map[plan.Move]string) (
 type UnmovableError struct{ error }
 
 func (e UnmovableError) Unwrap() error { return e.error }
-
-// networkFormat is the first format whose workers carry what a tree has set in its network.
-const networkFormat = 4
-
-// networkNotKept warns of the network settings that an older target drops. No warning is needed for a tree with its own
-// firewall rules, links, addresses or routes: such a target refuses the tree, because it does not know
-// Inventory.Network.
-func networkNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
-	if target.Format >= networkFormat || len(inv.NetworkSettings) == 0 {
-		return nil
-	}
-	return []workerapi.Finding{{
-		Check: "network", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
-		Detail: "this host's older release of drover does not keep the service's " + strings.Join(inv.NetworkSettings, ", nor its "),
-		Mend:   "upgrade it first",
-	}}
-}
-
-// settingsFormat is the first format whose hosts carry a tree's settings.
-const settingsFormat = 3
-
-// settingsNotKept warns that a target of an earlier release does not give a tree the settings that it has.
-func settingsNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
-	if s := inv.Settings; target.Format >= settingsFormat || len(s.Limits)+len(s.Pinned) == 0 && !s.IOPriority {
-		return nil
-	}
-	return []workerapi.Finding{{
-		Check: "settings", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
-		Detail: "this host's older release of drover keeps neither the service's limits, its processors nor its I/O priority",
-		Mend:   "upgrade it, or set them again after the move",
-	}}
-}
-
-// notInspected warns of the checks that a target of the first release skips.
-func notInspected(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
-	if target.Format > 0 {
-		return nil
-	}
-	var files []string
-	for _, f := range inv.Files {
-		if f.Digest != "" || f.Unread > 0 || f.Append {
-			files = append(files, f.Path)
-		}
-	}
-	if len(files) == 0 && len(inv.Spec.Volumes) == 0 {
-		return nil
-	}
-	const named = 5
-	detail := "this host's older release of drover does not look at what volumes would meet here"
-	if len(files) > 0 {
-		detail += ", and compares files by size and mode only: " + strings.Join(files[:min(named, len(files))], ", ")
-	}
-	return []workerapi.Finding{{Check: "files", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: detail, Mend: "upgrade it, or compare them by hand"}}
-}
 
 // volumes returns the paths of the examined workload's named and detected volumes.
 func (e Examination) volumes(w record.Workload) []string {

@@ -16,9 +16,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// setFormat is the first format whose record and workers move sets.
-const setFormat = 6
-
 // member is a workload that is to move, as its source has inspected it.
 type member struct {
 	record.Workload
@@ -229,20 +226,6 @@ func (s *set) addressesBeside(name string) (all []string) {
 	return all
 }
 
-// isBridged reports whether the set has several containers, or one on a bridge that is tied to another workload.
-func (s *set) isBridged() bool {
-	containers := 0
-	for _, m := range s.members {
-		if m.inv.Spec.Traits().Bridged {
-			containers++
-		}
-		if len(m.inv.Container.Addresses()) > 0 && slices.ContainsFunc(m.inv.Findings, func(f workerapi.Finding) bool { return f.With != "" }) {
-			return true
-		}
-	}
-	return containers > 1
-}
-
 // checkTogether says whether the members can move together at all.
 func (mv *Moves) checkTogether(s *set, to string) (all []workerapi.Finding) {
 	first := s.members[0]
@@ -269,18 +252,6 @@ func (mv *Moves) checkTogether(s *set, to string) (all []workerapi.Finding) {
 	if len(unasked) > 0 {
 		refuse(first.Owner, fmt.Sprintf("move them together: drover migrate %s --to %s --with %s", first.Name, to, strings.Join(others, ",")),
 			"it would leave %s behind: %s", strings.Join(unasked, " and "), strings.Join(how, "; "))
-	}
-	for _, host := range []string{first.Owner, to} {
-		if facts := mv.fleet.Report(host).Facts; facts.Format < setFormat {
-			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set")
-		} else if !facts.Bridges && s.isBridged() {
-			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set with these containers")
-		} else if s.ranks != nil && facts.Format < coldSetFormat {
-			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set cold")
-		}
-	}
-	if s.ranks != nil && mv.node.Format() < coldSetFormat {
-		refuse(mv.node.Name, "upgrade all coordinators; drover status shows which are older", "some coordinators run an older release, which cannot move a set cold")
 	}
 	if len(all) == 0 {
 		all = append(all, workerapi.Finding{

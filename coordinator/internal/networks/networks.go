@@ -55,12 +55,9 @@ const notYet = "it has not taken the networks yet"
 
 // lacks says why a host does not route the cluster's networks, or returns "".
 func (ns *Networks) lacks(s *record.State, host string) string {
-	said := ns.fleet.Report(host)
-	switch facts := said.Facts; {
+	switch facts := ns.fleet.Report(host).Facts; {
 	case ns.fleet.Silent(host, time.Now()):
 		return "it does not answer"
-	case !said.At.IsZero() && facts.Format < routes.Format:
-		return "it runs an older release"
 	case facts.Tunnel.Problem != "":
 		return facts.Tunnel.Problem
 	case facts.Tunnel.Number == 0 || s.Hosts[host].Tunnel.Number == 0 || facts.Routes.Line != s.RoutesVersion().Line:

@@ -13,8 +13,8 @@ import (
 // rangeWithin bounds a host's check of its addresses and routes.
 const rangeWithin = 10 * time.Second
 
-// checkRange fails if a host uses a part of a new network's range. A host that is silent or runs an older release does
-// not refuse: once it has the network and this release, it reports an overlap to `drover health`.
+// checkRange fails if a host uses a part of a new network's range. A host that is silent does not refuse: once it
+// has the network, it reports an overlap to `drover health`.
 func (ns *Networks) checkRange(ctx context.Context, n routes.Network) error {
 	ctx, cancel := context.WithTimeout(ctx, rangeWithin)
 	defer cancel()

@@ -116,10 +116,6 @@ func (ps *Plans) Return(ctx context.Context, req api.ReturnRequest) (report api.
 
 // mayReturn refuses to bring workloads to hosts that are silent, or from which a plan would move them away again.
 func (ps *Plans) mayReturn(hosts []string) (err error) {
-	if ps.node.Format() < 3 {
-		return errs.New(errs.Unavailable, "this cluster does not note yet what drains take: some coordinators run an older release").
-			WithNext("upgrade all coordinators; drover status shows which are older")
-	}
 	out := ps.node.HostsOut()
 	for _, host := range hosts {
 		if by := out[host]; by != "" {

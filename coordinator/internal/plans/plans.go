@@ -131,7 +131,7 @@ func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, err
 	}
-	if err := cmp.Or(plan.CheckFormat(spec, ps.node.Format()), ps.knows(p), ps.mayMoveCold(ctx, spec)); err != nil {
+	if err := cmp.Or(ps.knows(p), ps.mayMoveCold(ctx, spec)); err != nil {
 		return api.Plan{}, err
 	}
 	if err := ps.node.Record(ctx, record.PlanPut{Plan: p}); err != nil {

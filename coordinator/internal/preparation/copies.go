@@ -15,6 +15,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -25,8 +26,6 @@ const (
 	longestRest = 5 * time.Minute
 	askWithin   = 10 * time.Second
 	hostsAtOnce = 16
-	// jobsFormat is the first format whose hosts can be asked for their own jobs.
-	jobsFormat = 10
 )
 
 // hostCopies is what a host would start at boot, as it was when it was asked.
@@ -100,7 +99,7 @@ func (p *Preparer) refresh(ctx context.Context, hosts []string) (cost time.Durat
 		asking.Go(func() error {
 			now := hostCopies{asked: time.Now()}
 			units := units
-			if p.fleet.Report(host).Facts.Format >= jobsFormat {
+			if p.node.Level() > protocol.Previous { // a host of that protocol takes no names of jobs
 				units = withJobs
 			}
 			found, err := p.ask(ctx, host, units)

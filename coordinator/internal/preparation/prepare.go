@@ -8,7 +8,6 @@ package preparation
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -123,7 +121,7 @@ func (j *job) askOwners(ctx context.Context, chosen []record.Workload) error {
 			j.note(fmt.Sprintf("%s is left out: %s keeps a %s of its own", w.Name, host, n.Unit))
 			continue
 		case err != nil:
-			j.state.Unknown = append(j.state.Unknown, fmt.Sprintf("%s: %s", w.Name, base.Short(orOlder(err, w.Owner).Error())))
+			j.state.Unknown = append(j.state.Unknown, fmt.Sprintf("%s: %s", w.Name, base.Short(err.Error())))
 		default:
 			j.state.Workloads = append(j.state.Workloads, w.Name)
 		}
@@ -131,13 +129,6 @@ func (j *job) askOwners(ctx context.Context, chosen []record.Workload) error {
 		j.needs = append(j.needs, n)
 	}
 	return ctx.Err()
-}
-
-func orOlder(err error, host string) error {
-	if errors.Is(err, rpc.ErrUnknownCall) {
-		return errs.New(errs.Unavailable, "host %s runs an older release of drover", host).WithNext("upgrade drover on %s: its services run on meanwhile", host)
-	}
-	return err
 }
 
 func (j *job) note(notes ...string) {
@@ -159,7 +150,7 @@ func (j *job) order(ctx context.Context, o workerapi.PrepareOrder) error {
 		j.note(r.Notes...)
 		return nil
 	})
-	if err = orOlder(err, j.state.Host); err != nil && errs.NextOf(err) == "" {
+	if err != nil && errs.NextOf(err) == "" {
 		err = errs.New(errs.KindOf(err), "%w", err).WithNext("repeat the command: it goes on where it has stopped")
 	}
 	return errs.Wrap(err, "prepare %s", j.state.Host)

@@ -6,12 +6,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-const (
-	// filesOnlyFormat is the first format of workers that know restore points without processes.
-	filesOnlyFormat = 9
-	// checkFilesOnly is the Finding.Check of the finding that a workload gets such points.
-	checkFilesOnly = "restore points"
-)
+// checkFilesOnly is the Finding.Check of the finding that a workload gets such points.
+const checkFilesOnly = "restore points"
 
 // asFilesOnly reduces the inventory of a container that cannot be dumped to what a start on its files needs, and adds a
 // finding. That is a refusal unless the operator has accepted it, or lets the workload start afresh anyway. It returns

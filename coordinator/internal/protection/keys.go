@@ -13,7 +13,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/recoverykey"
-	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
 
@@ -30,9 +29,6 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 		maps.DeleteFunc(c.Labels, func(key, _ string) bool { return key != api.SetLabel && key != api.ProjectLabel })
 		c.Protection, err = json.Marshal(s.Workloads[a.Workload].Protection)
 	})
-	if slices.ContainsFunc(a.Order.Hosts(), pr.fleet.Older) {
-		p.Key = p.Key.Newest()
-	}
 	if err == nil && p.RecoveryKey != "" {
 		p.Wraps = hex.EncodeToString(a.Order.Wraps[:])
 		p.Wrapped, err = p.RecoveryKey.Wrap(c)
@@ -40,8 +36,7 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 	return err
 }
 
-// RotateKeys gives the named workloads, or all, new keys for their next restore points, and returns their names. It
-// refuses while a host of an older release could be given points, or has some.
+// RotateKeys gives the named workloads, or all, new keys for their next restore points, and returns their names.
 func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, error) {
 	if err := pr.node.Fresh(ctx); err != nil {
 		return nil, err
@@ -62,12 +57,6 @@ func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, 
 	}
 	if len(keys) == 0 {
 		return []string{}, nil
-	}
-	for _, h := range base.Sorted(now.Hosts) {
-		if pr.fleet.Older(h.Name) {
-			return nil, errs.New(errs.Unavailable, "the keys of restore points stay as they are: host %s runs an older release of drover", h.Name).
-				WithNext("upgrade drover on all hosts, then drover cluster rotate-keys --points")
-		}
 	}
 	return slices.Sorted(maps.Keys(keys)), pr.node.Record(ctx, record.PointsKeysRotate{Keys: keys})
 }

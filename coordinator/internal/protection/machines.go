@@ -12,8 +12,8 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/model/lease"
 	"drover/internal/model/reason"
+	"drover/internal/protocol"
 )
 
 // survivesOneMachine refuses a protection that the loss of one machine would defeat. all are the workloads that are to get
@@ -32,10 +32,10 @@ func (pr *Protector) survivesOneMachine(was record.Workload, all []record.Worklo
 	}
 	const remedy = "run three coordinators on three machines: drover token new --role coordinator; or leave out --auto"
 	hosts, _ := view.PointHosts(w)
-	switch older := pr.withoutPromises(w.Owner, hosts); {
-	case older != "" && !was.Auto() && !fleet.OutlivesOne(pr.node.Servers()):
-		return errs.New(errs.Refused, "with --auto, the loss of a coordinator would freeze %s: host %s runs an older release, "+
-			"in which only the coordinators renew a lease", w.Name, older).WithNext("upgrade it; or " + remedy)
+	switch {
+	case pr.node.Level() == protocol.Previous && !was.Auto() && !fleet.OutlivesOne(pr.node.Servers()):
+		return errs.New(errs.Refused, "with --auto, the loss of a coordinator would freeze %s: until the upgrade is finished, "+
+			"only the coordinators renew a lease", w.Name).WithNext("upgrade the hosts that drover status names; or " + remedy)
 	case len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h protect.Host) bool { return !h.NeededForMajority }):
 		return errs.New(errs.Refused, "with --auto, the loss of %s would freeze %s: it would store its points, and the coordinators have no majority without it",
 			hosts[0].Name, w.Name).WithNext("let another host store them; or " + remedy)
@@ -43,18 +43,6 @@ func (pr *Protector) survivesOneMachine(was record.Workload, all []record.Worklo
 		return errs.New(errs.Refused, "%s could not fail over: the coordinators have no majority without its host %s", w.Name, w.Owner).WithNext(remedy)
 	}
 	return nil
-}
-
-// withoutPromises returns a host whose release keeps a lease from being renewed by the point hosts, or "".
-func (pr *Protector) withoutPromises(owner string, pointHosts []protect.Host) string {
-	older := func(host string) bool { return pr.fleet.Report(host).Facts.Format < lease.Format }
-	if older(owner) {
-		return owner
-	}
-	if len(pointHosts) == 0 || slices.ContainsFunc(pointHosts, func(h protect.Host) bool { return !older(h.Name) }) {
-		return ""
-	}
-	return pointHosts[0].Name
 }
 
 // keysAtRisk returns a reason if one machine may have every key of the restore points. host is the host on that machine, if

@@ -18,12 +18,12 @@ import (
 // checkWithin is how long a host may take to try an off-site target.
 const checkWithin = 20 * time.Second
 
-// mayCopyOffsite refuses a protection whose owner cannot order off-site copies, or whose point hosts cannot write them.
+// mayCopyOffsite refuses a protection whose owner is silent, or whose point hosts cannot write off-site copies.
 func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) error {
 	if w.Protection.Offsite == nil {
 		return nil
 	}
-	if _, err := pr.fleet.AwakeForArchive(w.Owner); err != nil {
+	if _, err := pr.fleet.Awake(w.Owner); err != nil {
 		return err
 	}
 	if was, err := pr.node.Workload(w.Name); err == nil && was.Protection != nil && was.Protection.Offsite != nil &&
@@ -34,7 +34,7 @@ func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) erro
 	defer cancel()
 	hosts, _ := pr.View(time.Now()).PointHosts(w)
 	for _, h := range hosts {
-		host, err := pr.fleet.AwakeForArchive(h.Name)
+		host, err := pr.fleet.Awake(h.Name)
 		if err == nil {
 			err = errs.Wrap(host.CheckOffsite(ctx, w.Name, w.Protection.Offsite.Target), "%s stores the points of %s, and cannot copy them off-site", h.Name, w.Name)
 		}
@@ -53,13 +53,6 @@ func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.Offsi
 	}
 	said, storing := pr.fleet.OffsiteReports(w.Name, w.Protection.Offsite.Target), pr.protections.sentTo(w.Name)
 	all, _ := sumOffsite(w, said, storing)
-	if len(said) == 0 {
-		for _, host := range append(storing, w.Owner) {
-			if r := pr.fleet.Report(host); !r.At.IsZero() && r.Facts.Format < 5 {
-				all.Error, all.Next = host+" runs an older release, which knows no off-site points", "upgrade drover on "+host
-			}
-		}
-	}
 	return &all, offsiteReasons(w, all, now)
 }
 

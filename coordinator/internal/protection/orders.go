@@ -275,16 +275,16 @@ func (pr *Protector) View(now time.Time) protect.View {
 	coordinators := pr.node.Servers()
 	pr.node.Read(func(s *record.State) {
 		names := slices.AppendSeq(slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected()), s.Stored())
-		v.Discards, v.Unrecorded, v.Retired = s.Discards, !s.KnowsPoints(), s.Retired
+		v.Discards = s.Discards
 		v.RecoveryKey = s.RecoveryKey
 		v.Hosts = make(map[string]protect.Host, len(s.Hosts))
 		for name, h := range s.Hosts {
 			said := pr.fleet.Report(name)
 			v.Hosts[name] = protect.Host{
 				Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
-				Silent: pr.fleet.SilentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
+				Silent: pr.fleet.SilentFor(name, now), TooOld: pr.fleet.RefuseTooOld(name) != nil,
 				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
-				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3, CRIU: said.Facts.Engine.Version,
+				CRIU:              said.Facts.Engine.Version,
 				NeededForMajority: pr.fleet.NeededForMajority(h, coordinators),
 			}
 			for _, kept := range said.Facts.Points { // those of a workload that the view lacks count as unexplained

@@ -18,14 +18,13 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// asInPoints adjusts an inventory to what a restore point contains. whole is true if the storing host accepts points
-// that include the tree's programs. Otherwise a point has only the programs that an earlier move copied. A point
-// includes the root file system only if the tree has its own. The restoring host must provide the rest.
-func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
+// asInPoints adjusts an inventory to what a restore point contains. A point has the tree's programs, and its root file
+// system only if the tree has its own. The restoring host must provide the rest.
+func asInPoints(inv workerapi.Inventory) workerapi.Inventory {
 	if !inv.OwnRoot {
 		inv.Root = nil
 	}
-	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return whole && f.InPoints })
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return f.InPoints })
 	for i, f := range inv.Files {
 		inv.Files[i].Program = f.Bound
 	}
@@ -47,9 +46,6 @@ func (pr *Protector) addressesOfSet(w record.Workload) (all []string) {
 	})
 	return all
 }
-
-// wholeFormat is the first format of workers whose restore points have the tree's programs.
-const wholeFormat = 5
 
 const (
 	// opinionHolds is how long the doctor's result for a host stays valid. An objection may be temporary or get fixed,
@@ -298,11 +294,6 @@ func (pr *Protector) renewOpinion(ctx context.Context, w record.Workload, of can
 func (pr *Protector) examinePointHost(
 	ctx context.Context, w record.Workload, host string,
 ) (none opinion, err error) {
-	for _, each := range []string{w.Owner, host} {
-		if w.Spec.Traits().FromImage && pr.fleet.Report(each).Facts.Format < wholeFormat {
-			return opinion{refusal: protect.Refusal{Why: "the release of " + each + " has no restore points of containers", Mend: "upgrade drover on " + each}}, nil
-		}
-	}
 	if left, _ := pr.fleet.Status(host, w.Name); w.Auto() && left.State == workload.Fenced {
 		return none, nil // the workload has run there; the doctor would object to the fenced tree, which a failover ends
 	}
@@ -312,19 +303,16 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		pr.noteSet(ctx, w, inv.Findings)
-		if inv = asFilesOnly(inv, pr.MayStartAfresh(w)); inv.Cold && pr.fleet.Report(host).Facts.Format < filesOnlyFormat {
-			return opinion{refusal: protect.Refusal{Why: "its release has no restore points without processes", Mend: "upgrade drover on " + host}}, nil
-		}
+		inv = asFilesOnly(inv, pr.MayStartAfresh(w))
 		pr.noteLosses(w.Name, inv.Findings)
-		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
 		inv.SetAddresses, inv.MustRestart = pr.addressesOfSet(w), pr.inSet(w)
-		exam, err := pr.moves.CheckTarget(ctx, w, host, asInPoints(inv, whole))
+		exam, err := pr.moves.CheckTarget(ctx, w, host, asInPoints(inv))
 		if err != nil {
 			return none, err
 		}
 		exam.Findings = slices.DeleteFunc(pr.withFallback(w, exam.Findings), func(f workerapi.Finding) bool {
 			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
-			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints || pr.settledTogether(w, host, f)
+			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || f.InPoints || settledTogether(w, f)
 		})
 		if !exam.Unfinished() {
 			return pr.opinionOf(w.Name, exam.Findings), nil

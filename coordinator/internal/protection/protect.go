@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
@@ -16,7 +15,6 @@ import (
 	"drover/coordinator/internal/members"
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/status"
-	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 )
@@ -36,27 +34,6 @@ type Protector struct {
 // New returns the Protector for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, mv *moves.Moves) *Protector {
 	return &Protector{node: n, members: mb, fleet: f, status: v, moves: mv}
-}
-
-// mayHoldOutput refuses a protection with held output for a workload or a host that cannot have it.
-func mayHoldOutput(w record.Workload, owner protect.Host) error {
-	switch {
-	case !w.Protection.HoldOutput:
-		return nil
-	case owner.NoHeldOutput:
-		return errs.New(errs.Unavailable, "host %s runs an older release, which cannot hold output", w.Owner).
-			WithNext("upgrade it")
-	}
-	return w.Spec.MayHoldOutput()
-}
-
-// mayLease refuses a lease if the workload's host does not support leases.
-func (pr *Protector) mayLease(w record.Workload) error {
-	if said := pr.fleet.Report(w.Owner); w.Auto() && !said.At.IsZero() && said.Facts.Format < 3 {
-		return errs.New(errs.Unavailable, "host %s runs an older release, which knows no leases", w.Owner).
-			WithNext("upgrade it, or leave out --auto")
-	}
-	return nil
 }
 
 // Protect configures the restore points of a live workload.
@@ -87,18 +64,13 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		}
 		return pr.status.Workload(ctx, name)
 	}
-	view := pr.View(time.Now())
-	if view.Hosts[w.Owner].Older {
-		return api.Workload{}, errs.New(errs.Unavailable,
-			"host %s runs an older release, which takes no restore points", w.Owner).WithNext("upgrade it")
+	if err := pr.fleet.RefuseTooOld(w.Owner); err != nil {
+		return api.Workload{}, err
 	}
 	was := w
 	w.Protection = &p
 	pr.members.Status(ctx, nil) // the coordinators say on which machines they run
-	if err := pr.mayLease(w); err != nil {
-		return api.Workload{}, err
-	}
-	if err := mayHoldOutput(w, view.Hosts[w.Owner]); err != nil {
+	if err := w.Spec.MayHoldOutput(); err != nil && p.HoldOutput {
 		return api.Workload{}, err
 	}
 	others, err := pr.sharing(w, p)
@@ -144,7 +116,7 @@ func onlySwitchesOff(old *api.Protection, p api.Protection) bool {
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
 func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, error) {
 	w, err := pr.node.Workload(name)
-	unordered := pr.node.Format() >= record.PointsFormat && len(w.Points.All()) > 0 && !w.Points.Unwanted // points without an order to drop them, as after a rebuild
+	unordered := len(w.Points.All()) > 0 && !w.Points.Unwanted // points without an order to drop them, as after a rebuild
 	if err == nil && (w.Protection != nil || w.ProtectionDue || unordered) {
 		err = pr.node.Record(ctx, record.WorkloadProtect{Name: name})
 	}

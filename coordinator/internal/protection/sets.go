@@ -33,13 +33,8 @@ func (pr *Protector) inSet(w record.Workload) (is bool) {
 	return is
 }
 
-// jointFormat is the first format whose workers take and restore the points of members that have a volume in common, or a
-// unix connection between them.
-const jointFormat = 9
-
-// settledTogether reports whether a finding about w is no obstacle to its points on a host, because the workload that it
+// settledTogether reports whether a finding about w is no obstacle to its points, because the workload that it
 // names has points of the same instants.
-func (pr *Protector) settledTogether(w record.Workload, host string, f workerapi.Finding) bool {
-	return w.Protection != nil && slices.Contains(w.Protection.With, f.With) && (f.Check == "volumes" || f.Resettable) &&
-		min(pr.fleet.Report(w.Owner).Facts.Format, pr.fleet.Report(host).Facts.Format) >= jointFormat
+func settledTogether(w record.Workload, f workerapi.Finding) bool {
+	return w.Protection != nil && slices.Contains(w.Protection.With, f.With) && (f.Check == "volumes" || f.Resettable)
 }

@@ -2,7 +2,6 @@ package protection
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/model/reason"
-	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -38,9 +36,6 @@ func (pr *Protector) verifyOn(ctx context.Context, w record.Workload, hosts []st
 	for _, host := range hosts {
 		all.Go(func() {
 			found, err := pr.askToVerify(ctx, host, w, false)
-			if errors.Is(err, rpc.ErrUnknownCall) {
-				err = errors.New("its release cannot verify restore points; upgrade drover there")
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -78,7 +73,7 @@ func (pr *Protector) verifyHeir(ctx context.Context, w record.Workload, from, he
 	}) {
 		_, err = pr.askToVerify(ctx, heir, w, false)
 	}
-	if err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
+	if err != nil {
 		pr.node.Log.Warn("a host takes restore points over without having verified its own", "workload", w.Name, "host", heir, "error", err)
 	}
 }

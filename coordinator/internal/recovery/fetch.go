@@ -9,9 +9,6 @@ import (
 	"drover/internal/errs"
 )
 
-// fetchFormat is the first format of workers that copy a single point to another host.
-const fetchFormat = 5
-
 // chooseFor returns the restore point that o asks for, wherever it lies. If o.To names a host that lacks it, the result
 // is another host's copy, which fetch brings there.
 func (rc *Recovery) chooseFor(ctx context.Context, w record.Workload, o api.RecoverOptions) (api.Point, error) {
@@ -30,8 +27,6 @@ func (rc *Recovery) chooseFor(ctx context.Context, w record.Workload, o api.Reco
 		return best, err
 	case err != nil, lacks == nil && own.Compare(best.Point) >= 0:
 		return own, nil //nolint:nilerr // the named host has a point that will do
-	case rc.fleet.Report(best.Host).Facts.Format < fetchFormat:
-		return own, lacks
 	}
 	return best, nil
 }

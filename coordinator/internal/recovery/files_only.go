@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"drover/coordinator/api"
@@ -10,7 +9,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -22,16 +20,7 @@ func (rc *Recovery) bringBack(
 		if !filesOnly {
 			return host.Restore(ctx, w.Name, point.Dir, final, w.Epoch, w.PointsKey)
 		}
-		services, err := rc.fleet.AwakeForServices(w.Owner)
-		if err != nil {
-			return workload.Status{}, errs.New(errs.Refused, "%w", err) // nothing was ordered
-		}
-		st, err := services.StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
-		if errors.Is(err, rpc.ErrUnknownCall) {
-			err = errs.New(errs.Refused, "its release cannot start a service on the files of a point").
-				WithNext("upgrade drover on %s, or choose another host with --to", w.Owner)
-		}
-		return st, err
+		return host.StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
 	})
 	if err == nil && filesOnly {
 		err = failedStart(out)

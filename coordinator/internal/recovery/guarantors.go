@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/reason"
+	"drover/internal/protocol"
 )
 
 // guarantors chooses the hosts whose promises renew a lease while no leader does, and has them revoke it; see
@@ -29,10 +30,7 @@ type guarantors struct {
 // It leaves out those whose loss would also stop the leader's renewals, unless there are no others. If no host is fit,
 // the present ones stay, because they may come back.
 func (g guarantors) choose(s *record.State, w record.Workload, coordinators []consensus.Server) []string {
-	if s.FormatNow() < lease.Format || w.Points == nil {
-		return nil
-	}
-	if said := g.fleet.Report(w.Owner); !said.At.IsZero() && said.Facts.Format < lease.Format { // it would ask nobody
+	if s.Level() == protocol.Previous || w.Points == nil {
 		return nil
 	}
 	var apart, needed []string
@@ -41,7 +39,7 @@ func (g guarantors) choose(s *record.State, w record.Workload, coordinators []co
 		kept := g.fleet.Kept(name, w.Name)
 		switch {
 		case !member || name == w.Owner || kept.Count == 0 || !w.Explains(name, kept):
-		case g.fleet.Report(name).Facts.Format < lease.Format || g.fleet.Silent(name, time.Now()):
+		case g.fleet.Report(name).At.IsZero() || g.fleet.Silent(name, time.Now()):
 		case g.fleet.NeededForMajority(h, coordinators):
 			needed = append(needed, name)
 		default:

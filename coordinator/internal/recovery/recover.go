@@ -22,7 +22,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -212,7 +211,7 @@ func (rc *Recovery) addressSilent(ctx context.Context, w record.Workload, from s
 	defer cancel()
 	holder, err := host.Holder(ctx, w.Name, workerapi.Address{Address: w.Spec.Address, Link: w.Spec.Link, Network: w.Spec.Network})
 	switch {
-	case errors.Is(err, rpc.ErrUnknownCall), errs.KindOf(err) == errs.Refused: // an earlier release, or an address that cannot be asked for
+	case errs.KindOf(err) == errs.Refused: // an address that cannot be asked for
 		rc.node.Log.Warn("only the operator's word says that nobody has the address", "workload", w.Name, "error", err)
 	case err != nil:
 		return errs.New(errs.KindOf(err), "ask %s whether %s still answers at its address: %w", from, w.Name, err).

@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -119,9 +117,6 @@ func (rc *Recovery) restoreSet(ctx context.Context, all []member, o api.RecoverO
 	if failed == nil {
 		states, failed = rc.orderSet(ctx, o.To, req)
 	}
-	if errors.Is(failed, rpc.ErrUnknownCall) {
-		return rc.oneByOne(ctx, all, req)
-	}
 	back, first := make([]api.Workload, len(all)), error(nil)
 	for i := range req.Members { // after a failure, this returns each to its former owner
 		var err error
@@ -180,19 +175,4 @@ func (rc *Recovery) orderSet(ctx context.Context, host string, req workerapi.Set
 		err = errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(states), len(req.Members))
 	}
 	return states, err
-}
-
-// oneByOne restores a set on a host of an older release. Members with an address come first: the others may use that.
-func (rc *Recovery) oneByOne(ctx context.Context, all []member, req workerapi.SetRestore) (back []api.Workload, first error) {
-	back = make([]api.Workload, len(all))
-	for _, addressed := range []bool{true, false} {
-		for i, m := range all {
-			if addressed == (m.Spec.Address != "") {
-				var err error
-				back[i], err = rc.bringBack(ctx, m.Workload, m.point, m.final, req.Members[i].FilesOnly)
-				first = cmp.Or(first, err)
-			}
-		}
-	}
-	return back, first
 }

@@ -9,6 +9,7 @@ import (
 
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
+	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 )
@@ -17,6 +18,9 @@ import (
 func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason) {
 	if v.fleet.Silent(h.Name, now) {
 		why = append(why, v.fleet.WhySilent(h.Name))
+	}
+	if err := v.fleet.RefuseTooOld(h.Name); err != nil {
+		why = append(why, reason.New(reason.OlderRelease, "%s", err).WithCommand("%s", errs.NextOf(err)))
 	}
 	why = append(why, evicted(h.Name, v.fleet.Report(h.Name).Facts.Points, now)...)
 	if h.Cordoned {

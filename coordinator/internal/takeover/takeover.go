@@ -205,7 +205,7 @@ func (t *Takeover) pointSpec(ctx context.Context, name string, found map[string]
 	var first error
 	for _, host := range byNewestPoint(found) {
 		var spec workload.Spec
-		worker, err := t.fleet.AwakeForDisasters(host)
+		worker, err := t.fleet.Awake(host)
 		if err == nil {
 			spec, err = worker.PointSpec(ctx, name, req.Keys)
 		}

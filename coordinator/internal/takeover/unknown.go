@@ -118,7 +118,7 @@ func byNewestPoint(found map[string]workerapi.Remains) []string {
 }
 
 func (t *Takeover) ask(ctx context.Context, host, name string) (workerapi.Remains, error) {
-	worker, err := t.fleet.AwakeForDisasters(host)
+	worker, err := t.fleet.Awake(host)
 	if err != nil {
 		return workerapi.Remains{}, err
 	}

@@ -11,9 +11,6 @@ import (
 // hosts that store the workload's restore points. A leader counts the lease as expired only after one guarantor has
 // revoked it, and has made no promise for Lease.Wait. So a guarantor's promise holds against a recovery on any host.
 
-// Format is the first format of the record and of workers that knows guarantors.
-const Format = 10
-
 // Guarantors are the hosts whose promises renew a lease, as the record has them. A value is replaced, never changed.
 type Guarantors struct {
 	Hosts []string `json:"hosts,omitempty"` // sorted

@@ -165,7 +165,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{ConnectionsPass, "Connections of a service that is elsewhere pass through the host, and would break with it."},
 	{AddressUnsettled, "The network outside still delivers an announced address to the host that its service has left."},
 	{ServicesUnmanaged, "Services that drover does not manage would go down with the host."},
-	{ServicesUnknown, "The host is silent or runs an older release, so the services that drover does not manage there are not known."},
+	{ServicesUnknown, "The host is silent or too old, so the services that drover does not manage there are not known."},
 	{PointsFull, "A host that stores restore points has no room for more."},
 	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
 	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},
@@ -208,7 +208,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{TreesUnknown, "Hosts have services that the record lacks, as after they have joined a new cluster."},
 	{RecordBehind, "A host knows of a later move or recovery of a service than the record, so it is neither started nor recovered; or the record lacks a service's network, or gives two services one address or port."},
 	{BackupFailed, "A scheduled backup of the record could not be stored on one of its hosts."},
-	{OlderRelease, "A coordinator runs an older release, so what is new cannot be used yet."},
+	{OlderRelease, "A coordinator or a host runs an older release, so what is new cannot be used yet."},
 
 	{DeadlinePassed, "The time that was allowed is over."},
 	{CutOverTooLong, "The service stood still for longer than the freeze deadline, and there was no verdict."},

@@ -10,9 +10,6 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Format is the first format of the record that has networks.
-const Format = 8
-
 // Limits of a cluster.
 const (
 	MaxNetworks = 64

@@ -16,9 +16,6 @@ const (
 	Docker = "docker"
 )
 
-// DockerFormat is the first format of the record whose coordinators know docker.
-const DockerFormat = 8
-
 var (
 	containerName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$`) })
 	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
@@ -36,8 +33,8 @@ func (s Spec) Container() (manager, name string) {
 // Supervised reports whether a service or container manager may start the program again once its tree has ended.
 func (s Spec) Supervised() bool { return s.Traits().Supervised }
 
-// AdoptAgain returns the advice for a supervised workload whose tree has exited under an older worker, which does not
-// follow the next one.
+// AdoptAgain returns the advice for a supervised workload whose end has no details, so that drover does not
+// follow its next tree.
 func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt it again if it runs" }
 
 func (s Spec) checkContainer() error {

@@ -65,9 +65,6 @@ func (s Spec) Published() (texts []string) {
 	return texts
 }
 
-// AdoptedPortsFormat is the first format in which an adopted workload can publish ports.
-const AdoptedPortsFormat = 9
-
 // Publishes reports whether a TCP port at a host's own address leads to the workload, wherever that runs.
 func (s Spec) Publishes(at netip.AddrPort) bool {
 	own, known := s.Routed()

@@ -40,9 +40,6 @@ type Pod struct {
 	Probes Probes `json:"probes,omitzero"`
 }
 
-// podCopiesFormat is the first format that knows Pod.Copies.
-const podCopiesFormat = 9
-
 // PodCopy is a volume whose files are copied into an empty volume of the replacement pod.
 type PodCopy struct {
 	Volume string `json:"volume"` // its name in the pod

@@ -27,7 +27,3 @@ func (s Spec) Revised(recorded Spec) Spec {
 func (s Spec) Same(o Spec) bool {
 	return s.WithFound(nil).Unresolved().Equal(o.WithFound(nil).Unresolved())
 }
-
-// RevisionsFormat is the first format of the record in which a spec has a revision, and a cold move begins a new line of
-// restore points.
-const RevisionsFormat = 9

@@ -55,14 +55,10 @@ type Traits struct {
 	DurableAtVerdict bool
 	// Apart says that the tree is a drill's copy of an adopted tree. It has a network and mounts of its own, and no manager.
 	Apart bool
-	// RecordFormat is the oldest format of the cluster's record whose coordinators can handle the workload, or 0 for any.
-	RecordFormat int
 
 	// Container says that a container manager runs the tree. It is for wording advice. To decide what to do, use the trait
 	// that names the reason: a test in internal/layout limits the uses of this one.
 	Container bool
-	// Imported is the released name of Container.
-	Imported bool
 }
 
 // Nowhere is the Spec.Link of a drill's copy, whose packets reach nobody. No real link can have this name.
@@ -72,14 +68,8 @@ const Nowhere = "/nowhere"
 func (s Spec) Traits() Traits {
 	t := s.driverTraits()
 	t.OwnRoot, t.Transient = t.FromImage || s.Rootfs != "", s.Pod != nil
-	switch manager, _ := s.Container(); manager {
-	case Docker:
-		t.RecordFormat = DockerFormat
-	case Kube:
-		t.RecordFormat = DockerFormat
-	}
 	if s.Pod != nil && len(s.Pod.Copies) > 0 {
-		t.RecordFormat, t.DurableAtVerdict = podCopiesFormat, true
+		t.DurableAtVerdict = true
 	}
 	if uid, _ := s.PodContainer(); uid != "" {
 		t.SetDirectory = "/pod/" + uid
@@ -100,7 +90,7 @@ func (s Spec) driverTraits() Traits {
 			OwnTmpfs: true, OwnSharedMemory: true, FromImage: true, NamedVolumes: true,
 			Bridged: true, GivenNetwork: manager != Podman, SetNetwork: manager == Kube,
 			Recreated: true, LocksTarget: true, SlowManager: true, Restarts: true, Supervised: true,
-			Container: true, Imported: true,
+			Container: true,
 		}
 	}
 	return Traits{MayBeService: s.Kind == Adopt, Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}

@@ -88,7 +88,7 @@ type Spec struct {
 	// Pod is set for a container of a pod.
 	Pod *Pod `json:"pod,omitempty"`
 
-	// Revision rises with each update, which keeps the epoch. The leader sets it, and an older worker drops it.
+	// Revision rises with each update, which keeps the epoch. The leader sets it.
 	Revision uint64 `json:"revision,omitempty"`
 }
 
@@ -179,7 +179,7 @@ type Status struct {
 	Signal    int             `json:"signal,omitempty"`    // state exited: the signal that ended it, 0 if none
 	Started   time.Time       `json:"started,omitzero"`
 	Exited    time.Time       `json:"exited,omitzero"`
-	// CPU is the tree's CPU usage during the last seconds, in per cent of one processor. An older worker reports none.
+	// CPU is the tree's CPU usage during the last seconds, in per cent of one processor.
 	CPU int `json:"cpu_percent,omitempty"`
 	// KeepStopped lists the processes that were already stopped when the whole tree was stopped, by their pids in the
 	// tree's namespace.
@@ -207,13 +207,12 @@ type Status struct {
 	KeptUntil time.Time `json:"kept_until,omitzero"`
 	// Restartable is set if the tree has ended and its host is free to start another.
 	Restartable bool `json:"restartable,omitempty"`
-	// End says how the tree has ended, and Last how the one before it did. An older worker reports neither.
+	// End says how the tree has ended, and Last how the one before it did.
 	End  *End `json:"end,omitempty"`
 	Last *End `json:"last,omitempty"`
 	// AsksToStart is set after a boot, if the workload is to start as soon as the record confirms its owner.
 	AsksToStart bool `json:"asks_to_start,omitempty"`
-	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version. An
-	// older worker reports none.
+	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version.
 	Stale []string `json:"stale,omitempty"`
 	// Jobs names the jobs that follow the workload.
 	Jobs []string `json:"jobs,omitempty"`

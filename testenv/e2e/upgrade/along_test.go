@@ -3,14 +3,12 @@ package upgrade
 import (
 	"testing"
 
-	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
-// keepsWhatWouldBeLeft fails the test unless trees stay on alpha whose directory or program beta, of the first release,
-// would not take. It returns a function that moves them once beta is upgraded. A later release must take them at once.
-func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
+// takesFilesAlong fails the test unless beta takes the directory and the program of trees that move there.
+func (f *fleet) takesFilesAlong(t *testing.T) {
 	t.Helper()
 	alpha, beta := f.Alpha.Host, f.Beta.Host
 	fixture.Sh(t, alpha, "mkdir /var/lib/diary; echo ours > /var/lib/diary/a; install -D /usr/bin/sleep /opt/own/sleep")
@@ -18,20 +16,10 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 	f.ask(t, present, "run", "diary", "--host", "alpha", "--", "sh", "-c", "exec 3>>/var/lib/diary/a; echo open; exec sleep 9999")
 	f.ask(t, present, "run", "own", "--host", "alpha", "--", "/opt/own/sleep", "9999")
 	fixture.Await(t, f.Cluster, "it has opened its file", fixture.LogsOf("diary", 1), func(line string) bool { return line != "" })
-	moves = func() {
-		t.Helper()
-		for _, name := range []string{"diary", "own"} {
-			f.move(t, f.old, name, "beta")
-		}
-		if got := hosttest.Run(t, beta, "cat", "/var/lib/diary/a", "/var/lib/diary.drover-set-aside/a"); got != "ours\nelse" {
-			t.Errorf("beta has %q", got)
-		}
+	for _, name := range []string{"diary", "own"} {
+		f.move(t, f.old, name, "beta")
 	}
-	if f.format > 1 {
-		moves()
-		return func() {}
+	if got := hosttest.Run(t, beta, "cat", "/var/lib/diary/a", "/var/lib/diary.drover-set-aside/a"); got != "ours\nelse" {
+		t.Errorf("beta has %q", got)
 	}
-	f.refuses(t, errs.Unavailable, "migrate diary --to beta", "older release")
-	f.refuses(t, errs.Refused, "migrate own --to beta", "/opt/own/sleep")
-	return moves
 }

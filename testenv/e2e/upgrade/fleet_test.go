@@ -21,17 +21,18 @@ const clientAddress = "10.77.0.99"
 // fleet is a cluster of three coordinators and two workers whose programs are replaced, with trees that are watched all the time.
 type fleet struct {
 	*fixture.Cluster
-	old    version
-	format int                // the newest that old reads
-	runs   map[string]version // what each member runs
-	trees  map[string]*witness.Witness
-	begun  time.Time
+	old   version
+	runs  map[string]version // what each member runs
+	trees map[string]*witness.Witness
+	begun time.Time
 }
 
-// newFleet makes a cluster of a release, with the tree a on alpha and b on beta.
-func newFleet(t *testing.T, old version, format int) *fleet {
+// newFleet makes a cluster of the previous release, with the tree a on alpha and b on beta.
+func newFleet(t *testing.T) *fleet {
 	t.Helper()
-	f := &fleet{old: old, format: format, runs: map[string]version{}, trees: map[string]*witness.Witness{}, begun: time.Now()}
+	old, err := released(t.Context(), previous)
+	fixture.Check(t, err)
+	f := &fleet{old: old, runs: map[string]version{}, trees: map[string]*witness.Witness{}, begun: time.Now()}
 	f.Cluster = fixture.New(t, cluster.Options{Drover: old.drover, Coordinators: []string{"ceres", "pallas", "vesta"}})
 	for _, m := range f.Members() {
 		f.runs[m.Name] = old

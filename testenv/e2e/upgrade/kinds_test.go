@@ -23,11 +23,10 @@ type kind struct {
 	protectedSince int    // the first release that took its restore points
 	protection     string // flags of drover protect
 
-	clusterIP      string // its address in a cluster network, which only workers reach
-	hasNoFile      bool
-	hasFoundVolume bool // 0.1.0 neither sends nor takes its directory
-	cannotRestart  bool
-	holdsOutput    bool
+	clusterIP     string // its address in a cluster network, which only workers reach
+	hasNoFile     bool
+	cannotRestart bool
+	holdsOutput   bool
 }
 
 const (
@@ -76,7 +75,7 @@ docker compose up -d`,
 	manage:         "drover network add inner 10.99.0.0/16; " + runCommand + "--network inner --restart always" + command,
 	protectedSince: v030,
 }, {
-	name: "process", hasFoundVolume: true, cannotRestart: true,
+	name: "process", cannotRestart: true,
 	start:  addAddress + "mkdir /var/lib/tally; cd /; setsid " + tally + " {port} /var/lib/tally/count </dev/null >/dev/null 2>&1 & echo $!",
 	manage: adopt + "--pid {started}", protectedSince: v020,
 }, {
@@ -84,7 +83,7 @@ docker compose up -d`,
 	name: "plain-unit", hasNoFile: true, install: unit("{name}", "{port} -", "StandardOutput=null"),
 	start: addAddress + startUnit, manage: adopt + "--unit {name}.service", again: startUnit, protectedSince: v020,
 }, {
-	name: "unit", hasFoundVolume: true, install: unitWithData("{name}", "{port}", "", ""),
+	name: "unit", install: unitWithData("{name}", "{port}", "", ""),
 	start: addAddress + "systemctl enable --now {name}", manage: adopt + "--unit {name}.service", again: startUnit, protectedSince: v020,
 }, {
 	name: "hardened", since: v030, install: unitWithData("{name}", "{port}", "", "User=daemon\nPrivateTmp=yes\nProtectSystem=strict"),

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/record"
+	"drover/internal/protocol"
 	"drover/testenv/cluster"
 	"drover/testenv/release"
 	"drover/testenv/release/kept"
@@ -57,7 +58,7 @@ func (f *fleet) sameToAll(t *testing.T, m *cluster.Member) {
 	now, s := replayed(t, m.Path(recordDir))
 	then, err := recorded(t, f.old, m.Path(recordDir), all)
 	switch {
-	case s.FormatNow() > f.format:
+	case s.Level() > protocol.Previous:
 		if err == nil || !strings.Contains(err.Error(), "too old") {
 			t.Errorf("%s reads a record of format %d: %v", f.old.name, s.Format, err)
 		}
@@ -92,30 +93,26 @@ func (f *fleet) sameOnAll(t *testing.T) {
 }
 
 // A leader of the present release may send an older coordinator a snapshot.
-func TestAReleaseReadsTheSnapshotsOfThePresentSource(t *testing.T) {
-	for _, commit := range release.Commits {
-		t.Run(commit[:7], func(t *testing.T) {
-			contents, err := release.Build(t.Context(), commit, "testenv/release/contents")
-			if err != nil {
-				t.Fatal(err)
-			}
-			old := version{name: commit[:7], contents: contents}
-			dir := filepath.Join(kept.Unpack(t, commit, "coordinator"), recordDir)
-			want, s := replayed(t, dir)
-			snapshot := filepath.Join(dir, "snapshots", "1")
-			if err := os.MkdirAll(snapshot, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			var state bytes.Buffer
-			err = errors.Join(s.Save(&state), os.WriteFile(filepath.Join(snapshot, "state.bin"), state.Bytes(), 0o600),
-				os.WriteFile(filepath.Join(snapshot, "meta.json"), fmt.Appendf(nil, `{"Index":%d}`, s.Index), 0o600))
-			if err != nil {
-				t.Fatal(err)
-			}
-			got, err := recorded(t, old, dir, all)
-			if diff := cmp.Diff(want, got); diff != "" || err != nil {
-				t.Errorf("%s reads another record from the snapshot than was written (-): %v\n%s", old.name, err, diff)
-			}
-		})
+func TestThePreviousReleaseReadsTheSnapshotsOfThePresentSource(t *testing.T) {
+	contents, err := release.Build(t.Context(), previous, "testenv/release/contents")
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := version{name: previous[:7], contents: contents}
+	dir := filepath.Join(kept.Unpack(t, previous, "coordinator"), recordDir)
+	want, s := replayed(t, dir)
+	snapshot := filepath.Join(dir, "snapshots", "1")
+	if err := os.MkdirAll(snapshot, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var state bytes.Buffer
+	err = errors.Join(s.Save(&state), os.WriteFile(filepath.Join(snapshot, "state.bin"), state.Bytes(), 0o600),
+		os.WriteFile(filepath.Join(snapshot, "meta.json"), fmt.Appendf(nil, `{"Index":%d}`, s.Index), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := recorded(t, old, dir, all)
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("%s reads another record from the snapshot than was written (-): %v\n%s", old.name, err, diff)
 	}
 }

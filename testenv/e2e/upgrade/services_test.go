@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,38 +11,33 @@ import (
 	"drover/internal/protocol"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
-	"drover/testenv/release"
 )
 
 // Here the services' first host is upgraded under them, and they move with the old release's keepers and records.
 func TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst(t *testing.T) {
-	withReleases(t, release.Commits, func(t *testing.T, commit string) {
-		s := newSite(t, commit, "alpha")
-		s.upgrade(t, s.Coordinators[0], s.Alpha)
-		s.each(t, "move to the old release", s.moveBetweenReleases)
-		s.upgrade(t, s.gamma)
-		s.each(t, "move to the new release", s.moveBetweenReleases)
-		s.upgrade(t, s.Beta)
-		s.finishUpgrade(t)
-		s.each(t, "move", s.move)
-		s.each(t, "restart", s.restart)
-		s.lose(t, s.Beta)
-	})
+	s := newSite(t, previous, "alpha")
+	s.upgrade(t, s.Coordinators[0], s.Alpha)
+	s.each(t, "move to the old release", s.move)
+	s.upgrade(t, s.gamma)
+	s.each(t, "move to the new release", s.move)
+	s.upgrade(t, s.Beta)
+	s.finishUpgrade(t)
+	s.each(t, "move", s.move)
+	s.each(t, "restart", s.restart)
+	s.lose(t, s.Beta)
 }
 
 // Here the old release has restored the services when their host is upgraded, and they restart from its records.
 func TestEveryKindOutlivesAnUpgradeOfWorkersFirst(t *testing.T) {
-	withReleases(t, release.Commits, func(t *testing.T, commit string) {
-		s := newSite(t, commit, "beta")
-		s.upgrade(t, s.gamma, s.Alpha)
-		s.each(t, "move to the new release", s.moveBetweenReleases)
-		s.each(t, "move to the old release", s.moveBetweenReleases)
-		s.upgrade(t, s.Beta, s.Coordinators[0])
-		s.finishUpgrade(t)
-		s.each(t, "restart", s.restart)
-		s.each(t, "move", s.move)
-		s.lose(t, s.Alpha)
-	})
+	s := newSite(t, previous, "beta")
+	s.upgrade(t, s.gamma, s.Alpha)
+	s.each(t, "move to the new release", s.move)
+	s.each(t, "move to the old release", s.move)
+	s.upgrade(t, s.Beta, s.Coordinators[0])
+	s.finishUpgrade(t)
+	s.each(t, "restart", s.restart)
+	s.each(t, "move", s.move)
+	s.lose(t, s.Alpha)
 }
 
 // other returns the one of alpha and beta on which a service does not run.
@@ -60,7 +54,7 @@ func (s *site) migrate(t *testing.T, v *service) fixture.Answer {
 	to := s.other(v)
 	said := s.Ask(t, "migrate", v.members[0], "--to", to.Name, "--policy", "must-move", "--downtime", "10s", "--probation", "100ms")
 	if said.Code == 0 {
-		v.on, v.isOutsideUnit = to, false
+		v.on = to
 	}
 	return said
 }
@@ -79,42 +73,21 @@ func (v *service) tryStart(t *testing.T, on *cluster.Member) {
 	fixture.Try(t, on.Host, "sh", "-ec", v.fill(v.again))
 }
 
-// moveBetweenReleases is like move, but expects of 0.1.0 neither that it detects volumes nor that it disarms units.
-func (s *site) moveBetweenReleases(t *testing.T, v *service) {
-	if s.old > v010 {
-		s.move(t, v)
-		return
-	}
-	said := s.migrate(t, v)
-	if !v.hasFoundVolume {
-		if said.Code != 0 {
-			t.Fatal(said)
-		}
-		v.isOutsideUnit = v.again == startUnit && v.on == s.Beta // beta is upgraded last
-		return
-	}
-	begun := fixture.Read(t, s.Cluster, fixture.Of((*client.Client).Migrations, v.name))
-	if len(begun) > 0 || !said.Is(errs.Refused) && !said.Is(errs.Unavailable) {
-		t.Fatalf("the move was not refused beforehand: %s%+v", said, begun)
-	}
-}
-
-// finishUpgrade waits until the record has the present format and the cluster is healthy. The hosts that the services have
-// left meanwhile must not start them. 0.1.0 did not see to that, and its services have to be told to detect volumes.
+// finishUpgrade waits until the cluster has the present level and is healthy. The hosts that the services have left
+// meanwhile must not start them.
 func (s *site) finishUpgrade(t *testing.T) {
 	t.Helper()
-	fixture.Await(t, s.Cluster, "the record's format rises", (*client.Client).Cluster, func(c api.ClusterStatus) bool {
-		return c.Format == protocol.Current
-	})
+	s.awaitLevel(t, protocol.Current)
 	if !t.Failed() {
 		s.VouchForRecoveryKey(t)
 		fixture.Await(t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { return len(h.Checks) == 0 })
 	}
-	if s.old > v010 {
-		s.each(t, "start on the former host", func(t *testing.T, v *service) { v.tryStart(t, s.other(v)) })
-		return
-	}
-	s.each(t, "detect volumes", func(t *testing.T, v *service) { s.Do(t, "update", v.name, "--no-find-volumes=false") })
+	s.each(t, "start on the former host", func(t *testing.T, v *service) { v.tryStart(t, s.other(v)) })
+}
+
+func (s *site) awaitLevel(t *testing.T, level int) {
+	t.Helper()
+	fixture.Await(t, s.Cluster, "the level rises", (*client.Client).Cluster, func(c api.ClusterStatus) bool { return c.Format == level })
 }
 
 // restart restarts a service or a whole set, which keeps only its files.
@@ -127,13 +100,7 @@ func (s *site) restart(t *testing.T, v *service) {
 	if len(v.members) > 1 {
 		name = "set/" + s.Workload(t, v.members[0]).Labels["drover/set"]
 	}
-	if v.isOutsideUnit {
-		_, advice, _ := strings.Cut(s.Refuses(t, errs.Refused, []string{name + ".service"}, "restart", name).Complaint, "→")
-		fixture.Sh(t, s.Coordinators[0].Host, advice)
-		fixture.Sh(t, v.on.Host, "systemctl is-active "+name)
-	} else {
-		s.Do(t, "restart", name)
-	}
+	s.Do(t, "restart", name)
 	v.counts.memory = 0
 	s.connect(t, v)
 }

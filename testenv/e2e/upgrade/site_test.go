@@ -39,8 +39,6 @@ type service struct {
 	conn     net.Conn // lasts until a restart or a recovery
 	counts   counts
 
-	isOutsideUnit bool // 0.1.0 has restored it, without telling systemd
-
 	pointTime   time.Time // just after the old release's restore point; zero without one
 	pointCounts counts
 }

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"encoding/json"
-	"flag"
 	"strings"
 	"sync"
 	"testing"
@@ -11,157 +10,105 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
-	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/internal/releases"
-	"drover/internal/testseed"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
 )
 
-var allReleases = flag.Bool("all", false, "upgrade from every release, not only from the next one in turn")
-
-// each runs a test with the releases that the present one must work together with.
-func each(t *testing.T, test func(t *testing.T, f *fleet)) { among(t, release.Commits, test) }
-
-// among is like withReleases, for a test of a fleet.
-func among(t *testing.T, commits []string, test func(t *testing.T, f *fleet)) {
-	withReleases(t, commits, func(t *testing.T, commit string) {
-		old, err := released(t.Context(), commit)
-		fixture.Check(t, err)
-		r, _ := releases.At(commit)
-		test(t, newFleet(t, old, r.Format))
-	})
-}
-
-// withReleases runs a test with the next of some releases. With -all it takes all of them, or a slice's part.
-func withReleases(t *testing.T, commits []string, test func(t *testing.T, commit string)) {
-	if *allReleases {
-		commits = testseed.Part(t, commits)
-	} else {
-		commits = testseed.Next(t, commits, 1)
-	}
-	for _, commit := range commits {
-		t.Run(commit[:7], func(t *testing.T) { test(t, commit) })
-	}
-}
+// previous is the release that the present source works together with.
+var previous = release.Commits[len(release.Commits)-1]
 
 func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
-	coordinatorsFirst(t, release.Commits[len(release.Commits)-1:])
-}
+	f := newFleet(t)
+	f.restart(t, "ceres", present)
+	f.serves(t)
+	f.ledBy(t, present)
+	f.during(t, f.old, "a", "beta", func() { f.restart(t, "ceres", f.old) }) // back to the old release, and on
+	f.restart(t, "ceres", present)
+	f.restart(t, "pallas", present)
+	f.ledBy(t, f.old)
+	f.drains(t, present, "beta")
+	f.during(t, present, "a", "beta", func() { f.restart(t, "vesta", f.old) }) // another one leads on
+	f.ledBy(t, present)
+	f.serves(t)
+	f.drains(t, f.old, "alpha")
+	f.waitsFor(t, "coordinator vesta")
+	f.restart(t, "vesta", present)
+	f.waitsFor(t, "host alpha")
+	f.refuses(t, errs.Conflict, "update a --accept clients", "all coordinators and hosts")
+	f.restart(t, "pallas", f.old) // the way back stays open
+	f.restart(t, "pallas", present)
 
-func TestCoordinatorsOfOlderReleasesAreUpgradedFirst(t *testing.T) {
-	coordinatorsFirst(t, release.Commits[:len(release.Commits)-1])
-}
-
-func coordinatorsFirst(t *testing.T, commits []string) {
-	among(t, commits, func(t *testing.T, f *fleet) {
-		f.restart(t, "ceres", present)
-		f.serves(t)
-		f.ledBy(t, present)
-		f.during(t, f.old, "a", "beta", func() { f.restart(t, "ceres", f.old) }) // back to the old release, and on
-		f.restart(t, "ceres", present)
-		f.restart(t, "pallas", present)
-		f.ledBy(t, f.old)
-		f.drains(t, present, "beta")
-		f.during(t, present, "a", "beta", func() { f.restart(t, "vesta", f.old) }) // another one leads on
-		f.ledBy(t, present)
-		f.serves(t)
-		f.drains(t, f.old, "alpha")
-		if now := f.status(t).Format; now != f.format {
-			t.Errorf("the record has format %d, which vesta cannot read", now)
-		}
-		behind := f.format < protocol.Current
-		older := reason.Find(f.status(t).Reasons, reason.OlderRelease)
-		if said := f.ask(t, present, "status"); strings.Contains(older.Text, "vesta") != behind || !strings.Contains(said, older.Text) {
-			t.Errorf("vesta reads format %d, the reason is %+v, and drover status says:\n%s", f.format, older, said)
-		}
-		if f.format < routes.Format {
-			f.refuses(t, errs.Unavailable, addNetwork, "older release")
-		}
-		f.restart(t, "vesta", present)
-		f.rises(t)
-		if behind {
-			f.shutsOutTheOld(t)
-		} else {
-			f.restart(t, "pallas", f.old) // the way back stays open
-			f.restart(t, "pallas", present)
-		}
-
-		f.restart(t, "alpha", present)
-		moves, routed := f.keepsWhatWouldBeLeft(t), f.keepsNetworksFromTheOld(t)
-		f.restart(t, "beta", present) // its trees keep the keepers that the old worker has started
-		moves()
-		f.move(t, f.old, "a", "alpha")
-		f.move(t, present, "b", "alpha")
-		routed()
-		f.sameOnAll(t)
-	})
+	f.restart(t, "alpha", present)
+	f.waitsFor(t, "host beta")
+	f.takesFilesAlong(t)
+	f.routesNetworks(t)
+	f.restart(t, "beta", present) // its trees keep the keepers that the old worker has started
+	f.rises(t)
+	f.move(t, f.old, "a", "alpha")
+	f.move(t, present, "b", "alpha")
+	f.shutsOutTheOld(t)
+	f.sameOnAll(t)
 }
 
 func TestWorkersAreUpgradedFirst(t *testing.T) {
-	each(t, func(t *testing.T, f *fleet) {
-		const dir = "/var/tmp/kept"
-		f.start(t, "c", "alpha")
-		f.ask(t, f.old, "checkpoint", "c", "--dir", dir, "--final-state", "dead")
-		f.restart(t, "alpha", present)
-		f.ask(t, present, "restore", "c", "--host", "alpha", "--dir", dir)
-		f.serves(t)
-		f.move(t, present, "a", "beta")
-		f.move(t, f.old, "b", "alpha")
-		if f.format > 1 {
-			f.drills(t, "a", "b")
-		}
-		f.restart(t, "alpha", f.old) // back to the old release, and on, with keepers of the present one
-		f.move(t, present, "b", "beta")
-		f.restart(t, "alpha", present)
-		f.restart(t, "beta", present)
-		f.drains(t, f.old, "beta")
-		for _, m := range f.Coordinators {
-			f.restart(t, m.Name, present)
-		}
-		f.rises(t)
-		f.serves(t)
-		f.sameOnAll(t)
-	})
+	f := newFleet(t)
+	const dir = "/var/tmp/kept"
+	f.start(t, "c", "alpha")
+	f.ask(t, f.old, "checkpoint", "c", "--dir", dir, "--final-state", "dead")
+	f.restart(t, "alpha", present)
+	f.ask(t, present, "restore", "c", "--host", "alpha", "--dir", dir)
+	f.serves(t)
+	f.move(t, present, "a", "beta")
+	f.move(t, f.old, "b", "alpha")
+	f.drills(t, "a", "b")
+	f.restart(t, "alpha", f.old) // back to the old release, and on, with keepers of the present one
+	f.move(t, present, "b", "beta")
+	f.restart(t, "alpha", present)
+	f.restart(t, "beta", present)
+	f.drains(t, f.old, "beta")
+	for _, m := range f.Coordinators {
+		f.restart(t, m.Name, present)
+	}
+	f.rises(t)
+	f.serves(t)
+	f.sameOnAll(t)
 }
 
-// An older target expects memory that processes share in the images, and an older source sends it in no other way.
 func TestSharedMemoryMovesBetweenReleases(t *testing.T) {
-	each(t, func(t *testing.T, f *fleet) {
-		f.Install(t, "./testenv/victims/shm")
-		pairs := map[string]int{"anonymous": 0, "sysv": 0} // how often each has played
+	f := newFleet(t)
+	f.Install(t, "./testenv/victims/shm")
+	pairs := map[string]int{"anonymous": 0, "sysv": 0} // how often each has played
+	for kind := range pairs {
+		f.ask(t, f.old, "run", kind, "--host", "alpha", "--", "shm", "-kind", kind, "-size", "8M", "-say", "100ms")
+	}
+	works := func() {
+		t.Helper()
+		for kind, rounds := range pairs {
+			said := struct{ Rounds, Faults, Pages int }{}
+			fixture.Await(t, f.Cluster, "the pair plays on", fixture.LogsOf(kind, 1), func(line string) bool {
+				return json.Unmarshal([]byte(line), &said) == nil && said.Rounds > rounds
+			})
+			if pairs[kind] = said.Rounds; said.Faults != 0 || said.Pages != 2048 {
+				t.Errorf("the pair that shares %s memory says %+v", kind, said)
+			}
+		}
+	}
+	moves := func(to string) {
+		t.Helper()
 		for kind := range pairs {
-			f.ask(t, f.old, "run", kind, "--host", "alpha", "--", "shm", "-kind", kind, "-size", "8M", "-say", "100ms")
-		}
-		works := func() {
-			t.Helper()
-			for kind, rounds := range pairs {
-				said := struct{ Rounds, Faults, Pages int }{}
-				fixture.Await(t, f.Cluster, "the pair plays on", fixture.LogsOf(kind, 1), func(line string) bool {
-					return json.Unmarshal([]byte(line), &said) == nil && said.Rounds > rounds
-				})
-				if pairs[kind] = said.Rounds; said.Faults != 0 || said.Pages != 2048 {
-					t.Errorf("the pair that shares %s memory says %+v", kind, said)
-				}
-			}
-		}
-		moves := func(to string) {
-			t.Helper()
-			for kind := range pairs {
-				f.move(t, present, kind, to)
-			}
-			works()
+			f.move(t, present, kind, to)
 		}
 		works()
-		f.restart(t, "alpha", present)
-		moves("beta")
-		moves("alpha")
-		f.restart(t, "beta", present)
-		moves("beta")
-	})
+	}
+	works()
+	f.restart(t, "alpha", present)
+	moves("beta")
+	moves("alpha")
+	f.restart(t, "beta", present)
+	moves("beta")
 }
 
 func (f *fleet) status(t *testing.T) api.ClusterStatus {
@@ -247,7 +194,27 @@ func (f *fleet) drains(t *testing.T, v version, worker string) {
 	f.stage(t, "%s was drained", worker)
 }
 
-// rises returns once the record has the present format.
+// waitsFor fails the test unless the cluster has the previous level, and the status names a member that holds it back.
+func (f *fleet) waitsFor(t *testing.T, member string) {
+	t.Helper()
+	fixture.Await(t, f.Cluster, "the status names "+member, (*client.Client).Cluster, func(s api.ClusterStatus) bool {
+		return s.Format == protocol.Previous && strings.Contains(reason.Find(s.Reasons, reason.OlderRelease).Text, member)
+	})
+	if said := f.ask(t, present, "status"); !strings.Contains(said, member) {
+		t.Errorf("drover status does not name %s:\n%s", member, said)
+	}
+}
+
+// refuses fails the test unless a command of the present release fails with an error of a kind, and names a cause.
+func (f *fleet) refuses(t *testing.T, kind errs.Kind, line, cause string) {
+	t.Helper()
+	a := f.try(t, present, strings.Fields(line)...)
+	if !a.Is(kind) || !strings.Contains(strings.Join(strings.Fields(a.Out+" "+a.Complaint), " "), cause) {
+		t.Errorf("drover %s is not %s with %q: %s", line, kind, cause, a)
+	}
+}
+
+// rises returns once the cluster has the present level.
 func (f *fleet) rises(t *testing.T) {
 	t.Helper()
 	fixture.Await(t, f.Cluster, "the record's format rises", (*client.Client).Cluster, func(s api.ClusterStatus) bool {
@@ -256,18 +223,24 @@ func (f *fleet) rises(t *testing.T) {
 	f.stage(t, "the record has format %d", protocol.Current)
 }
 
-// shutsOutTheOld fails the test unless coordinators of the old release are kept out: one that wants to join is refused, and one that is put
-// back to the old release stops and does no harm.
+// shutsOutTheOld fails the test unless the old release is kept out: a machine that wants to join is refused, a host that
+// is put back to it gets no orders, and such a coordinator stops and does no harm.
 func (f *fleet) shutsOutTheOld(t *testing.T) {
 	t.Helper()
 	spare, err := f.Bed.Host(t.Context(), "juno", host.Options{Address: "10.77.0.90/24"})
 	fixture.Check(t, err)
 	fixture.Check(t, spare.Install(f.old.drover, fixture.Program))
-	token := tell[api.Token](t, f, present, "token", "new", "--role", "coordinator")
-	joined := fixture.Try(t, spare, fixture.Program, "join", "--token", token.Token, "--role", "coordinator", "--advertise", "10.77.0.90:7201")
-	if !joined.Is(errs.Refused) || !strings.Contains(joined.Complaint, "format") {
-		t.Errorf("a coordinator of the old release is not refused for its format: %s", joined)
+	for _, role := range []string{"coordinator", "worker"} {
+		token := tell[api.Token](t, f, present, "token", "new", "--role", role)
+		joined := fixture.Try(t, spare, fixture.Program, "join", "--token", token.Token, "--role", role, "--advertise", "10.77.0.90:7201")
+		if !joined.Is(errs.Refused) || !strings.Contains(joined.Complaint, "juno runs drover 0.4.0") {
+			t.Errorf("a %s of the old release is not refused by name: %s", role, joined)
+		}
 	}
+
+	f.restart(t, "beta", f.old)
+	f.refuses(t, errs.Unavailable, "migrate a --to beta", "host beta runs drover 0.4.0")
+	f.restart(t, "beta", present)
 
 	back := f.Coordinators[1]
 	f.replace(t, back, f.old)

@@ -12,7 +12,6 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/routes"
 	"drover/testenv/cluster"
 )
 
@@ -23,7 +22,7 @@ const (
 )
 
 // third reports whether the release is the third one or later, which has what this file and pods.go use.
-func (k *keeper) third() bool { return k.release.Format >= routes.Format }
+func (k *keeper) third() bool { return k.release.Format >= 8 }
 
 // sinceThird returns do, or for an earlier release a function that does nothing.
 func (k *keeper) sinceThird(do func(context.Context) error) func(context.Context) error {

@@ -125,7 +125,7 @@ func (w *world) stopCoordinators(until time.Duration) {
 }
 
 func (w *world) drawPointHosts() {
-	if w.record.Format >= lease.Format {
+	if w.record.Level() > protocol.Previous {
 		w.pointHosts = slices.DeleteFunc([]string{"alpha", "beta", "gamma"}, func(string) bool { return w.IntN(3) == 0 })
 	}
 }

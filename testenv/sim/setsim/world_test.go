@@ -224,7 +224,7 @@ func (w *world) bootOf(name string) string {
 }
 
 func (w *world) propose(c record.Change) error {
-	cmd, err := record.NewCommand("", w.now, "sim", w.state.FormatNow(), c)
+	cmd, err := record.NewCommand("", w.now, "sim", w.state.Level(), c)
 	if err == nil {
 		err = w.state.Apply(w.state.Index+1, cmd)
 	}

@@ -45,12 +45,12 @@ func (v Cluster) WriteText(w io.Writer) {
 // olderRelease names the release of a coordinator that reads an older format than another one does.
 func (v Cluster) olderRelease(c api.CoordinatorState) string {
 	format := max(c.Reads, 1)
-	numbers := releases.WithFormat(format)
+	number, known := releases.Speaking(format)
 	behind := slices.ContainsFunc(v.Coordinators, func(other api.CoordinatorState) bool { return other.Reads > format })
-	if !c.Healthy || !behind || len(numbers) == 0 {
+	if !c.Healthy || !behind || !known {
 		return ""
 	}
-	return ", runs " + strings.Join(numbers, " or ")
+	return ", runs " + number
 }
 
 // fleet says which hosts are silent, which workloads are lost or unknown, and which backups have failed.

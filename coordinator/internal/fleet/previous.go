@@ -1,0 +1,48 @@
+package fleet
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/protocol"
+	workerapi "drover/worker/api"
+)
+
+// Judge is Calls.Judge, with an inventory that the host understands.
+func (p workerClient) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error) {
+	inv, err := p.understood(ctx, inv)
+	if err != nil {
+		return nil, err
+	}
+	return p.Calls.Judge(ctx, inv)
+}
+
+// understood returns an inventory as the host can read it. This goes by the host's protocol and not by the cluster's
+// level, so that moves between upgraded hosts get all checks.
+func (p workerClient) understood(ctx context.Context, inv workerapi.Inventory) (workerapi.Inventory, error) {
+	if p.fleet.node.Level() > protocol.Previous {
+		return inv, nil
+	}
+	facts, err := p.fleet.Facts(ctx, p.host)
+	if err != nil || facts.Format > protocol.Previous {
+		return inv, err
+	}
+	if len(inv.Links) > 0 {
+		return inv, errs.New(errs.Refused, "host %s runs an older release of drover, which does not make the links to the volumes of %s", p.host, inv.Workload).
+			WithNext("upgrade drover on %s: its services run on meanwhile", p.host)
+	}
+	return inventoryForPrevious(inv), nil
+}
+
+func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
+	inv.UnitOutline = workerapi.UnitOutline{}
+	inv.Packages = nil
+	inv.Access = workerapi.VolumeAccess{}
+	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
+	if inv.Container != nil {
+		container := *inv.Container
+		container.Contents = nil
+		inv.Container = &container
+	}
+	return inv
+}

@@ -1,0 +1,21 @@
+package fleet
+
+import (
+	"testing"
+
+	"drover/internal/protocol/protocoltest"
+	workerapi "drover/worker/api"
+)
+
+func TestEachFieldThatAHostOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
+	protocoltest.Check(t, protocoltest.Requests[workerapi.Calls](), func(v any) any {
+		switch v := v.(type) {
+		case workerapi.Inventory:
+			return inventoryForPrevious(v)
+		case workerapi.OpenRequest:
+			v.Inventory = inventoryForPrevious(v.Inventory)
+			return v
+		}
+		return v
+	}, "Spec.accepted", "Inventory.links_to_volumes")
+}

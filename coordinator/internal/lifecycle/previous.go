@@ -1,0 +1,15 @@
+package lifecycle
+
+import (
+	"drover/coordinator/internal/base"
+	"drover/internal/model/workload"
+	"drover/internal/protocol"
+)
+
+// mayAccept refuses a spec with accepted findings until the upgrade is finished.
+func (l *Lifecycle) mayAccept(spec workload.Spec) error {
+	if len(spec.Accepted) > 0 && l.node.Level() == protocol.Previous {
+		return base.UpgradeUnfinished("--accept")
+	}
+	return nil
+}

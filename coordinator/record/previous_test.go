@@ -1,0 +1,32 @@
+package record
+
+import (
+	"reflect"
+	"testing"
+
+	"drover/internal/model/reason"
+	"drover/internal/protocol/protocoltest"
+)
+
+func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
+	var types []reflect.Type
+	for _, decode := range decoders {
+		change, err := decode([]byte("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		types = append(types, reflect.TypeOf(change))
+	}
+	protocoltest.Check(t, types, func(v any) any {
+		if takeOver, ok := v.(WorkloadTakeOver); ok && takeOver.Migration != nil { // it is derived from surveys, which have none of these
+			m := *takeOver.Migration
+			m.Crash, m.Findings = reason.Reason{}, nil
+			m.Transitions, m.Resolutions, m.Passed, m.Proven, m.Ballot = nil, nil, nil, nil, nil
+			takeOver.Migration = &m
+			v = takeOver
+		}
+		return forPrevious(v.(Change))
+	}, "Spec.accepted", "Operator.logs", "Lease.guarantors", "LeaseReissue.guarantors", "Expiry.revoked",
+		"Warning.decision", // a plan's warnings are shown, and never recorded
+	)
+}

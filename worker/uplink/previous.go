@@ -1,0 +1,29 @@
+package uplink
+
+import (
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+)
+
+// forPrevious returns a copy of a heartbeat that a coordinator of protocol.Previous can read.
+func forPrevious(hb api.Heartbeat) api.Heartbeat {
+	hb.Facts.OldData = nil
+	hb.Facts.SetAside = slices.Clone(hb.Facts.SetAside)
+	for i := range hb.Facts.SetAside {
+		hb.Facts.SetAside[i].Bytes = 0
+	}
+	hb.Workloads = slices.Clone(hb.Workloads)
+	for i := range hb.Workloads {
+		hb.Workloads[i].KeptUntil = time.Time{}
+		hb.Workloads[i].Spec.Accepted = nil
+	}
+	hb.Sessions = slices.Clone(hb.Sessions)
+	for i := range hb.Sessions {
+		hb.Sessions[i].HoldBroken = time.Time{}
+		hb.Sessions[i].Unchanged = false
+		hb.Sessions[i].Files = ""
+	}
+	return hb
+}

@@ -1,0 +1,20 @@
+package uplink
+
+import (
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/protocol/protocoltest"
+)
+
+func TestEachFieldThatACoordinatorOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
+	protocoltest.Check(t, protocoltest.Requests[api.Calls](), func(v any) any {
+		switch v := v.(type) {
+		case api.Heartbeat:
+			return forPrevious(v)
+		case api.Pulse:
+			return nil // it has parts of a heartbeat
+		}
+		return v
+	}, "Spec.accepted", "Operator.logs", "RecoveryKeyRequest.apart")
+}
