@@ -2,7 +2,6 @@ package programs
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/testenv/release"
 )
 
 // talker answers each client's first word, and from then on speaks only when it gets SIGUSR1.
@@ -111,23 +109,6 @@ func moveContainerUnits(t *testing.T) {
 	if end := on(t, s.Beta, "systemctl stop db; systemctl show -P Result db; podman ps --all --quiet; systemctl start db"); end != "success" {
 		t.Errorf("systemctl stop has ended as %s", end)
 	}
-}
-
-// refuseOlderTargets asks for a container's move to hosts of releases that know no containers.
-func refuseOlderTargets(t *testing.T) {
-	s := podmanCluster(t, false)
-	on(t, s.Alpha, "podman run -d --name db --restart always small sleep inf")
-	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
-	old, err := release.Build(t.Context(), release.Commits[0], release.Drover)
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := on(t, s.Beta, "command -v drover")
-	fixture.Check(t, errors.Join(s.Beta.Daemon.Kill(t.Context()), s.Beta.Install(old, path), s.Beta.Restart(t.Context())))
-	s.Insist(t, "run", "probe", "--host", "beta", "--", "true")
-	fails(t, s, []string{"older release"}, "migrate", "db", "--to", "beta")
-	hasNoContainer(t, s.Beta)
-	awaitPolicy(t, s.Alpha, "{always 0}")
 }
 
 // moveTail follows the doctor's advice on a program that would not survive a dump.

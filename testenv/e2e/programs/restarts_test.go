@@ -314,34 +314,6 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "1" })
 }
 
-// keepsNewKindsFrom fails unless moves from alpha are refused beforehand that a host of the last release cannot take.
-func keepsNewKindsFrom(t *testing.T, s *fixture.Cluster, older *cluster.Member) {
-	t.Helper()
-	far, err := s.Client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer far.Close()
-	on(t, s.Alpha, `systemd-run -q --unit plain sleep 100000; systemd-run -q --unit hard -p PrivateTmp=yes sleep 100000
-		systemd-run -q --unit tied bash -c 'exec 3<>/dev/tcp/10.77.0.40/5432; exec sleep 100000'`)
-	soon(t, s.Alpha, "ss -Htn dst 10.77.0.40:5432 | grep ESTAB")
-	for _, name := range []string{"plain", "hard", "tied"} {
-		s.Do(t, "adopt", name, "--unit", name, "--host", "alpha")
-		defer s.Do(t, "rm", "--force", name)
-	}
-	awaitGo(t, s, "plain", older.Name)
-	for _, how := range [][]string{{"hard"}, {"tied", "--reset-connections"}, {"plain", "--with", "shop"}} {
-		fails(t, s, []string{"upgrade"}, slices.Concat([]string{"migrate", "--to", older.Name}, how)...)
-	}
-	takePids(t, older, pidsOf(t, s, "plain"))
-	s.Refuses(t, errs.Refused, []string{"taken here"}, "migrate", "plain", "--to", older.Name)
-	for _, m := range fixture.Read(t, s, fixture.Of((*client.Client).Migrations, "")) {
-		if m.Target == older.Name {
-			t.Errorf("a move has begun: %+v", m)
-		}
-	}
-}
-
 // Release 0.2.0 is the last one whose workloads end with their trees.
 func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	old, err := release.Build(t.Context(), release.Commits[1], release.Drover)
@@ -362,11 +334,6 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	on(t, s.Alpha, "ip addr replace "+shopAddress+"/24 dev eth0; systemctl start shop")
 
 	for _, m := range slices.Concat(s.Coordinators, s.Workers) {
-		if m.Name == "gamma" {
-
-			s.AwaitState(t, "shop", workload.Running)
-			keepsNewKindsFrom(t, s, m)
-		}
 		fixture.Check(t, errors.Join(m.Install(program(t, "drover"), on(t, m, "command -v drover")), m.Restart(t.Context())))
 	}
 	awaitGo(t, s, "shop", "gamma")

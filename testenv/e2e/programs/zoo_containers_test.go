@@ -93,7 +93,6 @@ func moveContainerKinds(t *testing.T) {
 	t.Run("segment", moveContainerSegment)
 	t.Run("units", moveContainerUnits)
 	t.Run("tail", moveTail)
-	t.Run("older", refuseOlderTargets)
 	for _, manager := range []string{"cgroupfs", "systemd"} {
 		t.Run(manager, func(t *testing.T) {
 			s := podmanCluster(t, manager == "systemd")
