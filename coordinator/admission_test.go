@@ -162,14 +162,18 @@ func TestASourceDoesNotChooseWhatItsTargetMounts(t *testing.T) {
 		alpha, beta := c.addHost("alpha"), c.addHost("beta")
 		c.run("redis", "alpha")
 		c.world.mu.Lock()
-		alpha.trees["redis"].spec.Volumes = []workload.Volume{{Host: "/etc", Inside: "/data"}}
+		spec := &alpha.trees["redis"].spec
+		spec.Volumes = []workload.Volume{{Host: "/etc", Inside: "/data"}}
 		c.world.mu.Unlock()
+		_, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "redis", To: "beta"})
+		wantKind(t, "with a volume that the record lacks", err, errs.Conflict)
+		c.change(func() { spec.Volumes, spec.Rootfs = nil, "/etc" })
 		id := c.migrate("redis", "beta", workerapi.MoveOptions{}).ID
 		c.finish(id)
 		c.world.mu.Lock()
 		defer c.world.mu.Unlock()
-		if asked := beta.sessions[id].req; len(asked.Spec.Volumes)+len(asked.Inventory.Spec.Volumes) > 0 {
-			t.Errorf("the target was asked for %v and %v", asked.Spec.Volumes, asked.Inventory.Spec.Volumes)
+		if asked := beta.sessions[id].req; asked.Spec.Rootfs+asked.Inventory.Spec.Rootfs != "" {
+			t.Errorf("the target was asked for %q and %q", asked.Spec.Rootfs, asked.Inventory.Spec.Rootfs)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/consensus"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -68,7 +69,8 @@ func TestTheLevelRisesOnceEveryCoordinatorAndHostIsUpgraded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 3, protocol.Previous)
 		defer c.close()
-		c.withHosts("alpha", "beta")
+		c.addHost("alpha")
+		c.addHost("beta")
 		c.speaks("beta", protocol.Previous)
 		c.waitsFor("coordinator c1")
 		old := c.halt("c1")[0]
@@ -84,7 +86,7 @@ func TestTheLevelRisesOnceEveryCoordinatorAndHostIsUpgraded(t *testing.T) {
 			t.Errorf("a move to the older host ends %s", m.Phase)
 		}
 		accepting := must(c.any().Workload(t.Context(), "redis"))(t).Spec
-		accepting.Accepted = []string{"clients"}
+		accepting.Accepted = []string{"stays:/srv/x"}
 		_, err := c.any().UpdateWorkload(t.Context(), "redis", api.UpdateRequest{Spec: accepting})
 		wantKind(t, "a new feature during the upgrade", err, errs.Conflict)
 
@@ -149,10 +151,12 @@ func TestAnOldRecordIsLedByAnOldCoordinatorUntilTheLastIsUpgraded(t *testing.T) 
 		const old = protocol.Previous - 1
 		c := newClusterOf(t, 3, old)
 		defer c.close()
-		c.start(c.halt("c1")[0]) // the others elect one of themselves
-		c.waitFor("c1 leads again", func() bool { return c.leader() == c.coordinators["c1"] })
+		c2 := c.coordinators["c2"]
+		term := c2.node.Term()
+		must(0, c.coordinators["c1"].node.HandOverTo(t.Context(), consensus.Peer{Name: "c2", Address: c2.cfg.Advertise}))(t)
+		c.waitFor("c1 leads again", func() bool { return c.leader() == c.coordinators["c1"] && c2.node.Term() >= term+2 })
 		wait.Sleep(t.Context(), time.Minute)
-		if level := c.leader().node.Level(); level != old {
+		if level := c2.node.Level(); level != old {
 			t.Errorf("the level is %d, which c1 cannot read", level)
 		}
 		c.upgrade("c1")

@@ -73,7 +73,7 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"POST /v1/leases":                    {{"", `{"claims":[{"workload":"redis"}]}`}},
 	"POST /v1/shutdown":                  {{"", `{"step":"over"}`}},
 	"POST /v1/renew":                     {{"", `{"key":"{key}"}`}},
-	"POST /v1/join":                      {{"", `{"token":"{token}","name":"new","role":"worker","address":"new:7202","key":"{key}"}`}},
+	"POST /v1/join":                      {{"", `{"token":"{token}","name":"new","role":"worker","address":"new:7202","key":"{key}","reads":99}`}},
 }
 
 // withSecrets fills the cluster with one of everything, and returns the names of its migrations.

@@ -104,16 +104,12 @@ func TestANewClusterLetsNoHostGoDownUnderUnmanagedServices(t *testing.T) {
 	})
 }
 
-func TestAnUpgradedClusterOnlyNamesUnmanagedServices(t *testing.T) {
+func TestAClusterThatDoesNotRefuseOnlyNamesUnmanagedServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClusterOf(t, 1, 1)
+		c := newCluster(t, 1)
 		defer c.close()
-		old := c.coordinators["c1"]
-		old.stop()
-		old.cfg.Protocol = protocol.Current
-		c.start(old.cfg)
-		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Level() == protocol.Current })
 		c.withHosts("alpha", "beta")
+		c.changeUnmanaged(api.UnmanagedChange{Refuse: new(false)}) // as in a cluster that was founded before 0.3.0
 		c.startUnits("alpha", "db")
 		report := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)
 		if c.succeeds(report, nil); reason.Find(report.Reasons, reason.ServicesUnmanaged).Code == "" {

@@ -110,6 +110,8 @@ func TestARejectionHasItsCode(t *testing.T) {
 	since := time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)
 	gone := host("beta", gib, silent)
 	gone.Reasons = []reason.Reason{{Code: reason.HostSilent, Text: "host beta has not been heard of", Since: since, Command: "see"}}
+	tooOld := host("beta", gib)
+	tooOld.Reasons = []reason.Reason{{Code: reason.OlderRelease}}
 	for _, c := range []struct {
 		host api.Host
 		q    asked
@@ -119,6 +121,7 @@ func TestARejectionHasItsCode(t *testing.T) {
 		{host("beta", gib), asked{Exclude: map[string]string{"beta": "no avx2"}}, reason.DoctorRefuses},
 		{host("beta", gib, cordoned), asked{}, reason.HostCordoned},
 		{gone, asked{}, reason.HostSilent},
+		{tooOld, asked{}, reason.OlderRelease},
 		{host("beta", gib, unheard), asked{}, reason.WaitsForHost},
 		{host("beta", gib, older), asked{Version: "4.2.1"}, reason.EngineDiffers},
 		{host("beta", gib), asked{Memory: 2 * gib}, reason.MemoryShort},

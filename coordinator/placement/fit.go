@@ -76,7 +76,7 @@ func (h *Host) needs(q *Question) (need, least int64) {
 	if stores != nil {
 		need -= min(q.Store, stores.Spill)
 	}
-	if q.Lean > 0 && (stores == nil || stores.Memory >= q.Store) {
+	if q.Lean > 0 && h.Facts.Lean && (stores == nil || stores.Memory >= q.Store) {
 		return need, min(need, q.Lean)
 	}
 	return need, need

@@ -48,9 +48,6 @@ func TestADrillIsRecordedWhenItBeginsAndWhenItHasEnded(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := NewCommand("id", epochZero, "test", 1, drillOf("f")); errs.KindOf(err) != errs.Unavailable {
-		t.Errorf("with older coordinators: %v", err)
-	}
 }
 
 func TestWhichDrillsAreKept(t *testing.T) {

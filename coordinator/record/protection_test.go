@@ -107,15 +107,6 @@ func TestAProtectionThatMakesNoSenseIsRefused(t *testing.T) {
 	}
 }
 
-func TestAProtectionWaitsForOlderCoordinators(t *testing.T) {
-	for _, c := range []Change{WorkloadProtect{Name: "w"}, WorkloadRecover{Name: "w"}, PointsKey{Name: "w"}} {
-		if _, err := NewCommand("id", epochZero, "test", 1, c); err == nil || errs.KindOf(err) != errs.Unavailable ||
-			errs.NextOf(err) == "" {
-			t.Errorf("%T: %v", c, err)
-		}
-	}
-}
-
 func TestAWorkloadIsRecoveredOnlyOnceItsTreeHasEndedOrSomebodyVouchesForIt(t *testing.T) {
 	on := func(host string) WorkloadRecover {
 		return WorkloadRecover{Name: "w", Epoch: 1, To: host, Point: epochZero, PointEpoch: 1}

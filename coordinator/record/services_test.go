@@ -197,7 +197,7 @@ func TestWhereTheFilesOfAnOldNameAre(t *testing.T) {
 	}
 }
 
-// A coordinator of the last release applies the same log, and must come to the same record.
+// The log of 0.2.0, whose exits have no details, must give the record that it gave then.
 func TestARecordOfFormat3KnowsNothingOfServices(t *testing.T) {
 	s := unitSpec
 	s.Volumes = []workload.Volume{{Host: "/srv/db", Inside: "/srv/db"}}
@@ -207,9 +207,9 @@ func TestARecordOfFormat3KnowsNothingOfServices(t *testing.T) {
 		life   Life
 		lease  bool
 	}{
-		{exit(crash(1)), Exited, false},
+		{WorkloadExited{Name: "w", Epoch: 1}, Exited, false},
 		{WorkloadStarted{Name: "w", Epoch: 1}, Started, true},
-		{exit(crash(2)), Exited, false},
+		{WorkloadExited{Name: "w", Epoch: 1}, Exited, false},
 		{recoverOn("b", 1, "a"), Starting, false},
 		{WorkloadReturn{Name: "w", Epoch: 2}, Exited, false}, // a word does not make an exit a loss
 		{HostRemove{Name: "a", Off: true}, Exited, false},
@@ -225,11 +225,6 @@ func TestARecordOfFormat3KnowsNothingOfServices(t *testing.T) {
 			if strings.Contains(b.json(), `"`+field+`":`) {
 				t.Errorf("after %+v the record has %q", c.change, field)
 			}
-		}
-	}
-	for _, change := range []Change{next(crash(1)), WorkloadUpdate{Epoch: 1, Spec: s}} {
-		if _, err := NewCommand("id", epochZero, "test", 3, change); errs.KindOf(err) != errs.Unavailable {
-			t.Errorf("%T at format 3: %v", change, err)
 		}
 	}
 }

@@ -10,19 +10,13 @@ import (
 
 func TestAMigrationKeepsWhyItWasUndone(t *testing.T) {
 	abort := step(migration.Copying, 1, migration.EvAbort)
-	abort.Reason, abort.Next, abort.Code = "b has rebooted", "try again", reason.HostRebooted
-	for _, c := range []struct {
-		format int
-		want   string
-	}{{1, reason.Uncoded}, {2, reason.HostRebooted}} {
-		b := at(t, migration.Copying)
-		if c.format > 1 {
-			b.do(Format{To: c.format})
-		}
-		b.do(abort)
+	abort.Reason, abort.Next = "b has rebooted", "try again"
+	for code, want := range map[string]string{"": reason.Uncoded, reason.HostRebooted: reason.HostRebooted} { // 0.1.0 has stored none
+		abort.Code = code
+		b := at(t, migration.Copying).do(abort)
 		why := b.Migrations["m"].Why()
-		if why.Code != c.want || why.Text != abort.Reason || why.Command != abort.Next || !why.Since.Equal(b.Migrations["m"].Since()) {
-			t.Errorf("in a record of format %d: %+v", c.format, why)
+		if why.Code != want || why.Text != abort.Reason || why.Command != abort.Next || !why.Since.Equal(b.Migrations["m"].Since()) {
+			t.Errorf("with the code %q: %+v", code, why)
 		}
 	}
 }

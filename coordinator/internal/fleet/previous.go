@@ -39,6 +39,7 @@ func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.Packages = nil
 	inv.Access = workerapi.VolumeAccess{}
 	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
+	inv.ColdFindings = workerapi.FindingsForPrevious(inv.ColdFindings)
 	if inv.Container != nil {
 		container := *inv.Container
 		container.Contents = nil

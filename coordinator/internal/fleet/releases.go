@@ -14,7 +14,7 @@ import (
 // fence a copy that another host has replaced.
 func (f *Fleet) RefuseTooOld(host string) error {
 	said := f.Report(host)
-	if said.At.IsZero() {
+	if said.At.IsZero() || said.Facts.Format >= protocol.Current {
 		return nil
 	}
 	return refuseTooOld(said.Facts, f.node.Level())

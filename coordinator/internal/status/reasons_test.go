@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -40,7 +41,7 @@ func (idle) PointReasons(record.Workload, workload.Status, *api.NewestPoint, tim
 func leadSince(said ...workload.Status) *Status {
 	v := New(nil, fleet.New(context.Background(), nil, nil, nil, noon))
 	v.Leases, v.Points = idle{}, idle{}
-	v.fleet.Hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: "alpha"}, Workloads: said}, 0, noon.Add(10*time.Second))
+	v.fleet.Hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: "alpha", Format: protocol.Current}, Workloads: said}, 0, noon.Add(10*time.Second))
 	return v
 }
 
@@ -112,7 +113,7 @@ func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
 	}
 	l := leadSince(workload.Status{Name: "web", State: workload.Stopped})
 	has(l.WorkloadShown(record.Workload{Name: "web", Owner: "alpha"}, nil, noon).Reasons, reason.WorkloadStopped)
-	facts := workerapi.HostFacts{Name: "beta", CertificateUntil: noon.Add(time.Hour)}
+	facts := workerapi.HostFacts{Name: "beta", Format: protocol.Current, CertificateUntil: noon.Add(time.Hour)}
 	facts.Engine.Unfit = "no criu"
 	l.fleet.Hear(api.Heartbeat{Facts: facts}, 0, noon)
 	has(l.HostShown(record.Host{Name: "beta"}, noon).Reasons, reason.HostUnfit, reason.CertificateExpires)

@@ -37,7 +37,7 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 	f.waitsFor(t, "coordinator vesta")
 	f.restart(t, "vesta", present)
 	f.waitsFor(t, "host alpha")
-	f.refuses(t, errs.Conflict, "update a --accept clients", "all coordinators and hosts")
+	f.refuses(t, errs.Conflict, "update a --accept stays:/srv/x", "all coordinators and hosts")
 	f.restart(t, "pallas", f.old) // the way back stays open
 	f.restart(t, "pallas", present)
 
