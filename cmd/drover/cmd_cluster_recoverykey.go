@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 var pageClusterRecoveryKey = page{
@@ -54,6 +55,7 @@ func (a *app) cmdClusterRecoveryKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		apart = apart && before.Format > protocol.Previous // such a record cannot say so
 		if err := c.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: public, Replace: replace, Apart: apart}); err != nil {
 			if kind := errs.KindOf(err); made && (kind == errs.Conflict || kind == errs.Forbidden) { // else the record may have it
 				os.Remove(file)
