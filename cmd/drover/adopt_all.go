@@ -144,7 +144,7 @@ func inNetwork(s api.Service) []workerapi.Finding {
 			continue
 		}
 		all[i].Detail, all[i].Mend = strings.Replace(f.Detail, "no address moves with it: ", "when it moves, ", 1), "let them use its address in the network"
-		if !s.Spec.Traits().Bridged {
+		if !s.Spec.IsContainer() {
 			all[i].Mend += ", or " + s.Spec.UpdateWith("--publish PORT")
 		}
 	}

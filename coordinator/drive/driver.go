@@ -110,7 +110,7 @@ func (d *driver) refresh() (known bool) {
 	})
 	if v := &d.view; known {
 		v.Ahead = d.turns.Ask(v.Migration, v.Source.step() == workerapi.StepReady, v.Source.Session.Progress.BlackoutGuess, v.Now)
-		if d.workload.Spec.Traits().LocksTarget { // its manager holds locks on the target by now, which the one ahead may need
+		if d.workload.Spec.IsContainer() { // its manager holds locks on the target by now, which the one ahead may need
 			v.Ahead = nil
 		}
 	}

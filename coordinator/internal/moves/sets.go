@@ -216,7 +216,7 @@ func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 // addressesBeside returns the addresses that other members bring into the target's own network.
 func (s *set) addressesBeside(name string) (all []string) {
 	for _, m := range s.members {
-		if prefix, err := netip.ParsePrefix(m.Spec.Address); err == nil && m.Name != name && (!m.inv.OwnNetNS || m.Spec.Traits().Bridged) {
+		if prefix, err := netip.ParsePrefix(m.Spec.Address); err == nil && m.Name != name && (!m.inv.OwnNetNS || m.Spec.IsContainer()) {
 			all = append(all, prefix.Addr().String())
 		}
 		for _, gateway := range m.inv.Container.HostAddresses() {

@@ -21,8 +21,15 @@ var (
 	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
 )
 
-// IsContainer reports whether the tree was adopted from a container manager.
-func (s Spec) IsContainer() bool { return s.Find.Container != "" }
+// IsContainer reports whether a container manager runs the tree. It runs no drill's copy. For a container:
+//
+//   - The root is an image plus a writable layer. Moves and restore points carry these, and no single programs.
+//   - The manager lists the data directories, which cannot change while the tree runs.
+//   - The manager connects the tree's network namespace to the host, typically by a bridge with NAT. The workload's
+//     address and its published ports are in the host's namespace.
+//   - The manager creates the cgroup, mounts and namespaces from its own records: on a target, and whenever its user
+//     replaces the container. So drover carries those records, and asks the manager where the tree is.
+func (s Spec) IsContainer() bool { return s.Find.Container != "" && s.Link != Nowhere }
 
 // Container returns the manager of the tree's container, and the name or id by which it was adopted.
 func (s Spec) Container() (manager, name string) {
@@ -39,7 +46,7 @@ func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt
 
 func (s Spec) checkContainer() error {
 	switch manager, name := s.Container(); {
-	case !s.IsContainer():
+	case s.Find.Container == "":
 	case !containerName().MatchString(name):
 		return errs.New(errs.Invalid, "service %s: %q names no container", s.Name, s.Find.Container).
 			WithNext("write docker:NAME or podman:NAME; an ID will do for the name")
@@ -79,7 +86,7 @@ func MayBeBind(at string) bool {
 // mayBeFound reports whether volume discovery could return dir. For a container, discovery returns only named volumes and
 // the bind mounts of compose projects.
 func (s Spec) mayBeFound(dir string) bool {
-	if manager, _ := s.Container(); s.IsContainer() {
+	if manager, _ := s.Container(); s.Find.Container != "" {
 		return VolumeName(dir) != "" || manager == Docker && MayBeBind(dir)
 	}
 	return ProgramDir(dir) != ""

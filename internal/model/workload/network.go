@@ -111,7 +111,7 @@ func (s Spec) checkNetwork() error {
 		return invalid("--gateway and --link do not go with --network: its host is the gateway")
 	case s.Address != "" && (err != nil || !prefix.IsSingleIP()):
 		return invalid("in a network, an address is written without a subnet, such as 172.16.128.5, and not %q", s.Address)
-	case len(s.Publish) > 0 && s.Traits().Bridged:
+	case len(s.Publish) > 0 && s.IsContainer():
 		return invalid("a container's manager translates its ports, so drover cannot publish them").
 			WithNext("let its clients use its address, in a network that is announced")
 	case len(s.Publish) > MaxPublished:

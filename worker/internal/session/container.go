@@ -44,7 +44,7 @@ func (f *fileSender) sendRecords(ctx context.Context) error {
 // container.
 func (f *fileSender) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
 	c := f.tree.Container()
-	if c == nil || !f.s.req.Spec.Traits().Recreated {
+	if c == nil || !f.s.req.Spec.IsContainer() {
 		return nil
 	}
 	conn, err := f.dial(ctx)
@@ -62,7 +62,7 @@ func (f *fileSender) aboutContainer(ctx context.Context, about byte, talk func(t
 func (t *target) answerContainer(ctx context.Context, about byte, conn io.ReadWriter) error {
 	c := t.reservation.Container()
 	switch {
-	case c == nil || !t.req.Spec.Traits().Recreated || t.req.DryRun:
+	case c == nil || !t.req.Spec.IsContainer() || t.req.DryRun:
 		return errs.New(errs.Invalid, "migration %s moves no container", t.req.Migration)
 	case about == askImage:
 		return c.TakeImage(ctx, conn)

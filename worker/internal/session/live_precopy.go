@@ -46,7 +46,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		return err
 	}
 	c.files.ask(ctx)
-	ready, recordsDue := false, c.s.req.Spec.Traits().Recreated
+	ready, recordsDue := false, c.s.req.Spec.IsContainer()
 	for state := (cutover.State{}); ; {
 		priority := c.priority.ordinary()
 		if !ready && state.Closes(c.limits, c.rounds) {

@@ -77,7 +77,7 @@ const publishersWithin = 200 * time.Millisecond
 // awaitPublishers delays the opening of the tree's address until the containers of its set run that have ports there.
 // Their locked networks would drop the packets that have waited.
 func (set *targetSet) awaitPublishers(ctx context.Context) {
-	if set.t.req.Spec.Address == "" || !set.t.req.Spec.Traits().Bridged {
+	if set.t.req.Spec.Address == "" || !set.t.req.Spec.IsContainer() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, publishersWithin)

@@ -49,7 +49,7 @@ func (c *Checkpoint) Close() {
 // and the total size.
 func (c *Checkpoint) Seal(ctx context.Context, m Manifest) (digest string, size int64, err error) {
 	part := files.Programs
-	if m.Spec.Traits().FromImage {
+	if m.Spec.IsContainer() {
 		part = files.Image
 	}
 	if err := c.copies.root.MkdirAll(points.CopyPath(part), 0o700); err != nil {

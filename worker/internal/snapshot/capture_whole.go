@@ -93,7 +93,7 @@ func (c *capture) describePaths(ctx context.Context) (err error) {
 
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
-	if !r.Spec.Traits().FromImage {
+	if !r.Spec.IsContainer() {
 		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
 		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
@@ -113,7 +113,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	if len(m.Links) > 0 {
 		m.Format = linksFormat
 	}
-	if m.Spec.Traits().FromImage {
+	if m.Spec.IsContainer() {
 		err := c.sendImage(ctx, out)
 		m.Image = c.whole.image
 		return err

@@ -265,7 +265,7 @@ func (m Manifest) copiesFit() bool {
 	met := map[int]bool{}
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
-		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofContainer() && m.Spec.Traits().FromImage || c.ofSandbox() && m.Options.Seated
+		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofContainer() && m.Spec.IsContainer() || c.ofSandbox() && m.Options.Seated
 		if !ok && !c.isSharedMemory() || met[c.Volume] {
 			return false
 		}

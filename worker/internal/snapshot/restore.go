@@ -129,7 +129,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := errors.Join(k.Forget(ctx), staged.LeaveTmpfs(ctx)); err != nil {
 		return err
 	}
-	if err := Reach(ctx, h, *r); err != nil || !r.Spec.Traits().Recreated {
+	if err := Reach(ctx, h, *r); err != nil || !r.Spec.IsContainer() {
 		return err
 	}
 	starting := *r // until its manager has it

@@ -21,7 +21,7 @@ func (x Restoration) recreate(ctx context.Context, arrival driver.Arrival, r *re
 func (x Restoration) recreateEnded(ctx context.Context, r *records.Record, u *resources.Undo) error {
 	at, attached := x.Host.Address(r.Spec), false
 	err := x.Set.Prepare(ctx, func() error {
-		if !r.Spec.Traits().Bridged || !at.Addr().IsValid() || r.Spec.Network != "" {
+		if !r.Spec.IsContainer() || !at.Addr().IsValid() || r.Spec.Network != "" {
 			return nil
 		}
 		if has, err := network.HasAddress(at.Addr()); has || err != nil {

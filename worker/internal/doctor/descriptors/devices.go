@@ -126,7 +126,7 @@ func (src *Devices) CheckTerminals(f *base.Findings) (refused bool) {
 		return false
 	}
 	fix := "start it without one: setsid PROGRAM </dev/null >LOG 2>&1"
-	if src.tree.Spec.Traits().Container {
+	if src.tree.Spec.IsContainer() {
 		fix = "start it without --tty"
 	}
 	f.Refuse("terminal", fix, "process %s uses terminal %s, which shows on this host", src.terminals[0], src.terminals[0].What)

@@ -96,7 +96,7 @@ func CheckTailCommands(tree *base.Tree) {
 			fix   = "start it as `tail ---disable-inotify`, with three dashes"
 			exits = "process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back"
 		)
-		if i == 0 || tree.Spec.Traits().Container {
+		if i == 0 || tree.Spec.IsContainer() {
 			f.Refuse("processes", fix, exits, p.Owns(""))
 		} else {
 			f.Undecided("processes", "exits:tail", fix, exits, p.Owns(""))

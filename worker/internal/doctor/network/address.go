@@ -27,7 +27,7 @@ type Target struct {
 // InspectTarget reads this host's ports and addresses, and asks its network who has the workload's address.
 func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error) {
 	dst := Target{Addrs: map[netip.Addr]bool{}}
-	if !inv.OwnNetNS || inv.Spec.Traits().Bridged {
+	if !inv.OwnNetNS || inv.Spec.IsContainer() {
 		dst.Ports = Listening(0)
 	}
 	err := dst.inspectAddress(ctx, inv)
@@ -38,7 +38,7 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error)
 // the source's answer from that of a third machine.
 func RecordMAC(tree *base.Tree) {
 	ns := ""
-	if tree.Inv.OwnNetNS && !tree.Spec.Traits().Bridged { // a container's address is in the host's network
+	if tree.Inv.OwnNetNS && !tree.Spec.IsContainer() { // a container's address is in the host's network
 		ns = proc.Path(tree.Procs[0].Pid, "ns/net")
 	}
 	if a, ok := base.PrefixOf(tree.Spec); ok && network.HasCarrier(ns, a.Addr()) { // else the target must not wait for an answer
@@ -78,7 +78,7 @@ func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) 
 	}
 	if err == nil && len(dst.Holders) == 0 && answersFor(inv, address.Addr()) {
 		var heard bool
-		heard, err = network.Reaches(ctx, dst.Link, address.Addr(), inv.OwnNetNS && !inv.Spec.Traits().Bridged)
+		heard, err = network.Reaches(ctx, dst.Link, address.Addr(), inv.OwnNetNS && !inv.Spec.IsContainer())
 		dst.Unheard = !heard
 	}
 	return err
@@ -113,7 +113,7 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	default:
 		f.OK("address", "%s can live on %s and nobody else has it", address.Addr(), dst.Link)
 	}
-	if inv.OwnNetNS && !inv.Spec.Traits().Bridged { // a container publishes host ports
+	if inv.OwnNetNS && !inv.Spec.IsContainer() { // a container publishes host ports
 		return
 	}
 	clear := true

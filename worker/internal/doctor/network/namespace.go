@@ -32,11 +32,11 @@ func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 		f.Refuse(networkCheck, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
 			"a tun device in the host's network cannot move: %s", base.Who(tuns))
 	}
-	if t := tree.Spec.Traits(); err != nil || !tree.Inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && !t.Bridged { // CRIU dumps any other namespace
+	if t := tree.Spec.Traits(); err != nil || !tree.Inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && !tree.Spec.IsContainer() { // CRIU dumps any other namespace
 		return err
 	}
 	var own netip.Addr
-	if address, ok := base.PrefixOf(tree.Spec); ok && !tree.Spec.Traits().Bridged {
+	if address, ok := base.PrefixOf(tree.Spec); ok && !tree.Spec.IsContainer() {
 		own = address.Addr()
 	}
 	ns := proc.Path(w.Pid, "ns/net")
@@ -60,7 +60,7 @@ func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 // the inventory, so that the target can make the same trial.
 func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own netip.Addr) error {
 	tuned, err := s.Tuned()
-	if len(tuned) > 0 && !tree.Spec.Traits().Bridged { // its manager sets some on every host
+	if len(tuned) > 0 && !tree.Spec.IsContainer() { // its manager sets some on every host
 		tree.Inv.NetworkSettings = append(tree.Inv.NetworkSettings, "sysctls")
 	}
 	added := s.Added(own)

@@ -16,7 +16,7 @@ import (
 // onBridges returns the containers that have networks of their own.
 func onBridges(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
-		if w.Spec.Traits().Bridged && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
+		if w.Spec.IsContainer() && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
 			address, _ := base.PrefixOf(w.Spec)
 			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Address: address.Addr(), NetNS: proc.Path(w.Pid, "ns/net")})
 		}
@@ -32,7 +32,7 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 	}
 	workloads := map[string]string{}
 	for _, w := range here {
-		if w.Spec.Traits().Bridged {
+		if w.Spec.IsContainer() {
 			workloads[container.IDIn(w.Cgroup)] = w.Name
 		}
 	}

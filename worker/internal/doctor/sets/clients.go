@@ -105,7 +105,7 @@ func adviceFor(spec workload.Spec, lost []visit) string {
 	}
 	advice += ", and wait two minutes"
 	lost = slices.DeleteFunc(slices.Clone(lost), func(v visit) bool { return known && v.at.Addr().Is4() != own.Addr().Is4() })
-	if spec.Network == "" || spec.Traits().Bridged || len(lost) == 0 {
+	if spec.Network == "" || spec.IsContainer() || len(lost) == 0 {
 		return advice
 	}
 	var flags []string

@@ -41,7 +41,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 	})
 	all := ties{}
 	set.unixTies(all, w.Name, here)
-	if !set.tree.Inv.OwnNetNS || set.tree.Spec.Traits().Bridged {
+	if !set.tree.Inv.OwnNetNS || set.tree.Spec.IsContainer() {
 		neighbours := inHostNetwork(here)
 		near := append(onBridges(here), neighbours...)
 		found, err := finder.Find(ctx, near)

@@ -132,7 +132,7 @@ func (c contract) describes(r records.Record) workerapi.Inventory {
 		}
 	}
 	report, err := c.d.Inspector.Examine(ctx, workload.Status{Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
-	if c.must("Examine", err); (report != nil) != traits.Container {
+	if c.must("Examine", err); (report != nil) != r.Spec.IsContainer() {
 		c.Fatalf("its manager reports %+v", report)
 	}
 	if report != nil {

@@ -33,7 +33,7 @@ func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
 			return nil
 		},
 		WhileFrozen: func(req engine.DumpRequest) error {
-			if spec.Traits().Bridged && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
+			if spec.IsContainer() && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
 				return readNAT(&policy, req.Tree.Pid)
 			}
 			return nil

@@ -48,7 +48,7 @@ func checkData(s workload.Spec, v volumes.Volume) error {
 }
 
 // isManagers reports whether a volume is one that a container's manager removes and makes anew when its user says so.
-func isManagers(s workload.Spec, v volumes.Volume) bool { return v.Found && s.Traits().NamedVolumes }
+func isManagers(s workload.Spec, v volumes.Volume) bool { return v.Found && s.IsContainer() }
 
 // DataDirs lists what systemd has to check before it starts r's unit.
 func DataDirs(r records.Record) (all []supervisor.DataDir) {

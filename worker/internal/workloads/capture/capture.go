@@ -55,7 +55,7 @@ type Capturer struct {
 // refreshLocked asks a container's manager for its present settings, stores them in the record, and returns the record.
 func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
 	r := e.Record()
-	if !r.Spec.Traits().Recreated || r.State != workload.Running {
+	if !r.Spec.IsContainer() || r.State != workload.Running {
 		return r, nil
 	}
 	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {

@@ -19,7 +19,7 @@ import (
 // withFound returns r with its tree's currently discovered directories. Do not store the result. With inCommon, they
 // may include one in which another running workload has a volume.
 func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bool) (records.Record, error) {
-	if r.Spec.Traits().NamedVolumes {
+	if r.Spec.IsContainer() {
 		return withNamedVolumes(ctx, r)
 	}
 	if ca.Find == nil || !r.Spec.FindVolumes {
@@ -67,7 +67,7 @@ const (
 // includes them.
 func (t *Taker) checkFound(ctx context.Context) error {
 	begun, had := time.Now(), t.Record
-	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // its driver notices more volumes
+	if begun.Before(t.nextSearch) || had.Spec.IsContainer() { // its driver notices more volumes
 		return nil
 	}
 	now, err := t.capturer.withFound(ctx, had, true)

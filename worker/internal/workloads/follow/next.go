@@ -63,7 +63,7 @@ type waiter struct {
 // pause returns the time until the next poll. It is longer after a failure, and for containers: asking podman takes a
 // tenth of a second.
 func (w *waiter) pause() time.Duration {
-	if w.fails != "" || w.e.Record().Spec.Traits().SlowManager {
+	if w.fails != "" || w.e.Record().Spec.IsContainer() { // asking its manager is costly
 		return 5 * pollEvery
 	}
 	return pollEvery
@@ -143,7 +143,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 		return err
 	}
 	w.asked = time.Now()
-	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.Traits().Recreated}
+	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.IsContainer()}
 	event.Manager.Up = event.Manager.Up || runs // compose has created it anew
 	for {
 		switch r.Apply(fo.Registry.Boot, event) {

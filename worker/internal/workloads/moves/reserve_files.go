@@ -58,7 +58,7 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 // Sync implements tree.TargetFiles.
 func (s *reservation) Sync(ctx context.Context) error {
 	r := s.e.Record()
-	if r.Cold == nil && r.State == records.Reserved && r.Spec.Traits().Recreated {
+	if r.Cold == nil && r.State == records.Reserved && r.Spec.IsContainer() {
 		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.e.Name)
 	}
 	if err := s.arrival.Sync(ctx); err != nil {

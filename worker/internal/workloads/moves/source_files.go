@@ -111,7 +111,7 @@ func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, 
 // Supply implements tree.SourceFiles.
 func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := src.rec.Spec.Traits(); {
-	case t.FromImage, w.Root && !t.Sandboxed:
+	case src.rec.Spec.IsContainer(), w.Root && !t.Sandboxed:
 		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.e.Name)
 	case !t.OwnOutput:
 		if err := os.MkdirAll(src.mover.Here.Store.Output(src.e.Name), 0o700); err != nil {
