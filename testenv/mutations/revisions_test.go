@@ -14,7 +14,7 @@ var revisionBreakages = []breakage{
 	{"revisions: a rebuild undoes an update", []edit{{rebuilds, "spec = spec.Revised(w.Spec)", "spec = w.Spec"}}, inRecords},
 	{"revisions: a rebuild leaves an address to two workloads", []edit{{rebuilds, "\tr.correctRoutes()\n", ""}}, inRecords},
 	{"revisions: a rebuild lacks a network", []edit{{rebuilds, "\tr.correctNetworks()\n", ""}}, inRecords},
-	{"revisions: a recovery takes a port back", []edit{{"coordinator/record/revisions.go", "if s.Level() < workload.RevisionsFormat {", "if true {"}}, inRecords},
+	{"revisions: a recovery takes a port back", []edit{{"coordinator/record/revisions.go", "if !s.revisesSpecs() {", "if true {"}}, inRecords},
 	{"revisions: a mover moves cold", []edit{{"coordinator/internal/moves/rights.go", "if p.Role != pki.RoleOperator || ", "if true || p.Role != pki.RoleOperator || "}},
 		"./coordinator -run MoverMovesCold"},
 }
