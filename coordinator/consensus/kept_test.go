@@ -60,6 +60,7 @@ func TestTheKeptRecordsHaveWhatTheirFormatAdded(t *testing.T) {
 					6: {"a set": w["front"].Labels["drover/set"] == "shop"},
 					7: {"a fallback": w["front"].Spec.Fallback != "", "rules for unmanaged services": !reflect.ValueOf(s.Unmanaged).IsZero()},
 					8: {"a network": w["routed"].Spec.Network == "inner" && !reflect.ValueOf(s.Routing).IsZero()},
+					9: {"a revision": w["revised"].Spec.Revision > 0, "the role pods": s.Operators["kube"].Role == "pods"},
 				} {
 					for what, has := range added {
 						if !has && format <= s.Level() {
