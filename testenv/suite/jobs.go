@@ -110,6 +110,7 @@ var jobs = []job{
 		once("./testenv/install -run OfAClone -debian bookworm")),
 	newJob("upgrades", 1,
 		once("./testenv/e2e/upgrade -skip EveryKind"),
+		once("./testenv/e2e/upgrade -run AnUpgradeFrom"),
 		once("./testenv/e2e/upgrade -run AnUpgradeOfCoordinatorsFirst"),
 		once("./testenv/e2e/upgrade -run AnUpgradeOfWorkersFirst"),
 		once(kube+"-run AnUpgradeOfCoordinatorsFirst"),

@@ -109,6 +109,9 @@ var slowTests = testList{
 		"TestTheManualLeadsASiteToABareHost",
 	},
 	"testenv/e2e/upgrade": {
+		"TestEveryKindOutlivesAnUpgradeFrom010",
+		"TestEveryKindOutlivesAnUpgradeFrom020",
+		"TestEveryKindOutlivesAnUpgradeFrom030",
 		"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst",
 		"TestEveryKindOutlivesAnUpgradeOfWorkersFirst",
 	},
