@@ -24,6 +24,29 @@ const (
 	Forbidden   = errs.Forbidden   // the caller's key or role may not do this
 )
 
+// Code names one cause of an error or of a doctor's finding. A code never changes, and a message may.
+type Code = errs.Code
+
+// The codes; docs/reference.md describes them.
+const (
+	AddressTaken   = errs.AddressTaken
+	AddressesLost  = errs.AddressesLost
+	EarlierData    = errs.EarlierData
+	NeedsVolume    = errs.NeedsVolume
+	NoSuchHost     = errs.NoSuchHost
+	PointDamaged   = errs.PointDamaged
+	PortsStay      = errs.PortsStay
+	Unprepared     = errs.Unprepared
+	Unrestorable   = errs.Unrestorable
+	VolumeNotEmpty = errs.VolumeNotEmpty
+)
+
+// CodesOf returns the codes of an error and of those that it wraps, the outermost first. Most errors have none.
+func CodesOf(err error) []Code { return errs.CodesOf(err) }
+
+// HasCode reports whether code is among CodesOf(err).
+func HasCode(err error, code Code) bool { return errs.Has(err, code) }
+
 // KindOf returns the kind of an error that is not nil.
 func KindOf(err error) ErrorKind { return errs.KindOf(err) }
 

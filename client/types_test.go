@@ -15,6 +15,11 @@ func TestEveryInternalTypeInAnOperatorsCallsHasAnAlias(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	more, err := os.ReadFile("errors.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	aliases = append(aliases, more...)
 	seen := map[reflect.Type]bool{}
 	var visit func(reflect.Type)
 	visit = func(of reflect.Type) {

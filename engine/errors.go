@@ -18,3 +18,6 @@ var (
 	ErrNotLazy     = errors.New("the memory cannot be left out of CRIU's images")
 	ErrConflict    = errors.New("something on this host is in the way") // pid, port, file, address
 )
+
+// ErrAbandoned means that the filler of a lazy restore has failed only because the restore did.
+var ErrAbandoned = errors.New("abandoned the restore")

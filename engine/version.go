@@ -29,7 +29,7 @@ func (f Features) Untested() bool {
 
 // Fix returns the advice for a host that is unfit.
 func (f Features) Fix() string {
-	if strings.HasPrefix(f.Unfit, "Linux ") {
+	if f.Version != "" && !Older(f.Version, "4.2") { // CRIU is fit, so the kernel is not
 		return "boot Linux 5.14 or later, built for pages of 4 KiB"
 	}
 	return InstallCRIU

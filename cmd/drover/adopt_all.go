@@ -202,11 +202,11 @@ func (v adoptions) WriteText(w io.Writer) {
 	for _, one := range v {
 		why := slices.DeleteFunc(slices.Clone(one.Why), func(f workerapi.Finding) bool {
 			isNoted := f.Check == "jobs" && one.Result == resultAdopted
-			return isNoted || advisesPrepare(f) || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
+			return isNoted || f.Code == errs.Unprepared || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
 		})
 		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor inspected it without
 			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
-				return f.Strands || strings.HasPrefix(f.Mend, "adopt it with --address")
+				return f.Strands || f.Code == errs.PortsStay
 			})
 		}
 		if one.Error != "" {
@@ -225,15 +225,11 @@ func (v adoptions) WriteText(w io.Writer) {
 	}
 }
 
-func advisesPrepare(f workerapi.Finding) bool {
-	return strings.Contains(f.Mend, " prepare "+f.Host+"`")
-}
-
 // unprepared returns the hosts for which the doctor advises drover prepare. Their warnings would be many, and go with that.
 func (v adoptions) unprepared() (hosts []string) {
 	for _, one := range v {
 		for _, f := range one.Why {
-			if !one.Kept && advisesPrepare(f) && !slices.Contains(hosts, f.Host) {
+			if !one.Kept && f.Code == errs.Unprepared && !slices.Contains(hosts, f.Host) {
 				hosts = append(hosts, f.Host)
 			}
 		}

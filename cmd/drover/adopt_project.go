@@ -141,7 +141,7 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 		a.Say("adopting %s on %s", s.Spec.Name, p.host)
 		if err := a.adoptFound(ctx, c, req, api.Unmanaged{Host: p.host}, s); err != nil {
 			fix := cmp.Or(errs.NextOf(err), "fix that")
-			if strings.Contains(fix, "--volume") {
+			if errs.Has(err, errs.NeedsVolume) {
 				fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s --fallback cold`", s.Spec.Name, strings.TrimPrefix(s.Name, "docker:"), p.host)
 			}
 			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).WithNext("%s; then repeat this command", fix)

@@ -91,8 +91,27 @@ func (a *app) textPrinter() render.Printer {
 
 // interruptible returns a context that ends when the user or the system asks the process to stop.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := context.WithCancelCause(ctx)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		select {
+		case s := <-signals:
+			cancel(signalled{s})
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() {
+		cancel(nil)
+		signal.Stop(signals)
+	}
 }
+
+// signalled is the cause of an interruptible context that a signal has ended.
+type signalled struct{ signal os.Signal }
+
+func (s signalled) Error() string { return s.signal.String() + " signal received" }
+func (signalled) Unwrap() error   { return context.Canceled }
 
 // ask returns the RunE of a command that calls the cluster and exits. Ctrl-C interrupts it.
 func (a *app) ask(f func(ctx context.Context, c *cluster, args []string) error) func(*cobra.Command, []string) error {

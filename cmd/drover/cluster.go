@@ -26,7 +26,7 @@ func (c *cluster) knownHost(ctx context.Context, text string) (string, error) {
 	name := c.HostName(ctx, text)
 	hosts, err := c.Hosts(ctx)
 	if err == nil && !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
-		err = errs.New(errs.NotFound, "no host is called %q", text).WithNext("drover list hosts")
+		err = errs.New(errs.NotFound, "no host is called %q", text).WithCode(errs.NoSuchHost).WithNext("drover list hosts")
 	}
 	return name, err
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -76,7 +75,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 			return a.adoptProject(ctx, c, args[0], like)
 		}
 		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
-		if errs.KindOf(err) == errs.NotFound && strings.HasSuffix(errs.NextOf(err), " hosts") && !cmd.Flags().Changed("host") {
+		if errs.Has(err, errs.NoSuchHost) && !cmd.Flags().Changed("host") {
 			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the service")
 		}
 		if err != nil {

@@ -121,7 +121,7 @@ func (f *fake) workload(name string) (api.Workload, error) {
 func (f *fake) host(name string) (api.Host, error) {
 	h, ok := f.hosts[name]
 	if !ok {
-		return h, errs.New(errs.NotFound, "no host is called %q", name).WithNext("drover list hosts")
+		return h, errs.New(errs.NotFound, "no host is called %q", name).WithCode(errs.NoSuchHost).WithNext("drover list hosts")
 	}
 	return h, nil
 }

@@ -3,9 +3,10 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
+
+	"errors"
 
 	"drover/client"
 	"drover/cmd/drover/internal/render"
@@ -102,7 +103,7 @@ func (s *siteWatch) show(r api.SiteResult) error {
 // interrupt stops the recovery after ctrl-C. It returns an error if the recovery goes on, as it does after SIGTERM:
 // that comes from a session or a machine that is shutting down, and not from a person who has changed their mind.
 func (s *siteWatch) interrupt(ctx context.Context, c *cluster) error {
-	if strings.HasPrefix(context.Cause(ctx).Error(), syscall.SIGTERM.String()) {
+	if errors.Is(context.Cause(ctx), signalled{syscall.SIGTERM}) {
 		return errs.New(errs.Failed, "stopped watching: the leader goes on recovering the site").WithNext(followSiteAgain)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopSiteWithin)

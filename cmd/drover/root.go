@@ -15,7 +15,7 @@ const rootLong = `drover moves running services between Linux hosts. It copies a
 
 A cluster has one, three or five coordinators, which decide and record, and one worker per host. Commands can use any coordinator, and are safe to repeat.
 
-Commands print text, or with --json one JSON value per line. Errors go to standard error with a suggested next step; with --json, as an object with error, kind, code and next.`
+Commands print text, or with --json one JSON value per line. Errors go to standard error with a suggested next step; with --json, as an object with error, kind, code, next and causes.`
 
 const rootExample = `drover cluster init home --advertise alpha:7201            # a new cluster, with one coordinator
 drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'

@@ -385,7 +385,13 @@ func (c client) Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, e
 }
 
 func (c client) Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
-	return callDiscover(ctx, c.http, q)
+	hosts, err := callDiscover(ctx, c.http, q)
+	for _, host := range hosts {
+		for _, s := range host.Services {
+			workerapi.CodePreviousFindings(s.Why)
+		}
+	}
+	return hosts, err
 }
 
 func (c client) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {

@@ -98,7 +98,7 @@ func (f *Fleet) addWarnings(s *record.State) {
 			continue
 		}
 		f.warnings[row.Workload] = slices.DeleteFunc(api.WarningsOf(m.Workload, m.Findings), func(one api.Warning) bool {
-			isRepeated := slices.ContainsFunc(m.With, func(id migration.ID) bool { return strings.HasPrefix(one.Detail, s.Migrations[id].Workload+": ") })
+			isRepeated := slices.ContainsFunc(m.With, func(id migration.ID) bool { return one.Repeats(s.Migrations[id].Workload) })
 			return isRepeated || w.Owner != m.Target || row.Began.Before(w.Created)
 		})
 	}

@@ -88,10 +88,12 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 		why := ""
 		for i := 0; i < len(set) && why == ""; i++ {
 			var advice string
-			why, advice = v.objection(set[i], h)
-			if fix = cmp.Or(fix, advice); len(set) > 1 {
-				why = strings.Replace(why, "restore it:", "restore "+set[i].Name+":", 1)
+			called := "it"
+			if len(set) > 1 {
+				called = set[i].Name
 			}
+			why, advice = v.objection(set[i], called, h)
+			fix = cmp.Or(fix, advice)
 		}
 		switch keeps := slices.ContainsFunc(keepers, func(k Host) bool { return k.Name == name }); {
 		case risky(h) && (keeps && mayStay(h) || why == ""):
@@ -155,8 +157,9 @@ func (v View) mayStay(w record.Workload, h Host) bool {
 	return h.Name != w.Owner && allowed(w, h.Name) && !refused && !h.Cordoned && !h.TooOld && h.Silent < replaceAfter
 }
 
-// objection says why a host cannot begin to keep a workload's points, and how to fix that. why is "" if it can.
-func (v View) objection(w record.Workload, h Host) (why, fix string) {
+// objection says why a host cannot begin to keep a workload's points, and how to fix that. why is "" if it can. It
+// refers to the workload as called.
+func (v View) objection(w record.Workload, called string, h Host) (why, fix string) {
 	refused, no := v.refusal(w, h)
 	switch why = unfit(h); {
 	case why != "" || !no:
@@ -164,7 +167,7 @@ func (v View) objection(w record.Workload, h Host) (why, fix string) {
 	case refused.Stores:
 		return refused.Why, refused.Mend
 	}
-	return "could not restore it: " + refused.Why, refused.Mend
+	return "could not restore " + called + ": " + refused.Why, refused.Mend
 }
 
 // refusal returns why a host could not store or restore a workload. It compares the versions of CRIU itself, because

@@ -17,7 +17,7 @@ func (v View) heirs(host string, kept workerapi.KeptPoints) (fit []Host) {
 		return nil
 	}
 	for _, h := range v.Hosts {
-		if why, _ := v.objection(w, h); why != "" || !allowed(w, h.Name) || h.Name == w.Owner && !w.Ended() {
+		if why, _ := v.objection(w, "it", h); why != "" || !allowed(w, h.Name) || h.Name == w.Owner && !w.Ended() {
 			continue
 		}
 		if has := newest(h, w); v.mayBeLost(w) && has.Damage == "" && has.Compare(kept) >= 0 {

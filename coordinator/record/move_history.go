@@ -20,7 +20,7 @@ func (h moveHistory) warningsOf(set []migration.ID) (all []api.Warning) {
 		m := h[id]
 		for _, w := range api.WarningsOf(m.Workload, m.Findings) {
 			ofOther := func(other migration.ID) bool {
-				return other != id && strings.HasPrefix(w.Detail, h[other].Workload+": ")
+				return other != id && w.Repeats(h[other].Workload)
 			}
 			if !slices.ContainsFunc(set, ofOther) && !slices.ContainsFunc(all, func(o api.Warning) bool { return o.Finding == w.Finding }) {
 				all = append(all, w)

@@ -165,7 +165,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 		f.Missing = append(f.Missing, "cgroup.kill, which Linux has since 5.14: services cannot be moved or checkpointed")
 	}
 	if size := pageBytes(); size != image.PageSize {
-		f.Unfit = fmt.Sprintf("Linux %s has pages of %d KiB here: drover needs pages of 4 KiB", f.Kernel, size>>10)
+		f.Unfit = cmp.Or(f.Unfit, fmt.Sprintf("Linux %s has pages of %d KiB here: drover needs pages of 4 KiB", f.Kernel, size>>10))
 		f.Missing = append(f.Missing, "pages of 4 KiB: services cannot be moved or checkpointed")
 	}
 	if err := s.lazyPages(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/internal/linux/fdpass"
 	"drover/internal/linux/osfile"
 	"drover/internal/wait"
@@ -85,7 +86,7 @@ func (f *Filler) onEngineGone() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.vouched {
-		return errors.New("the engine abandoned the restore")
+		return fmt.Errorf("the engine %w", engine.ErrAbandoned)
 	}
 	f.engine.Close()
 	f.engine = nil
@@ -100,7 +101,7 @@ func (f *Filler) vouch(ctx context.Context) error {
 	f.mu.Unlock()
 	return f.retrySend(ctx, func() error {
 		if f.engine == nil {
-			return errors.New("the engine abandoned the restore")
+			return fmt.Errorf("the engine %w", engine.ErrAbandoned)
 		}
 		err := f.shareUffdsLocked()
 		if err == nil {
@@ -200,7 +201,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 			if f.vouched { // the tree is held or running, so filling continues
 				return nil
 			}
-			return errors.New("CRIU abandoned the restore")
+			return fmt.Errorf("CRIU %w", engine.ErrAbandoned)
 		}
 		n := int32(binary.NativeEndian.Uint32(b[:]))
 		switch {

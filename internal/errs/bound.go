@@ -25,7 +25,7 @@ func Bounded(err error) error {
 	if len(err.Error()) <= maxText && len(NextOf(err)) <= maxText {
 		return err
 	}
-	return &Error{Kind: KindOf(err), Msg: shorten(err.Error()), Next: shorten(NextOf(err))}
+	return &Error{Kind: KindOf(err), Msg: shorten(err.Error()), Next: shorten(NextOf(err)), Causes: CausesOf(err)}
 }
 
 func shorten(text string) string {

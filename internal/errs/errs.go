@@ -80,6 +80,8 @@ type Error struct {
 	Msg  string // what failed and why, names included; no trailing full stop
 	Next string // what to do about it, "" if there is nothing to say
 	Err  error  // the cause, if Msg does not already contain it
+	// Causes are for programs, which never decide by Msg or Next. CausesOf also returns those of Err.
+	Causes []Cause
 }
 
 func (e *Error) Error() string {

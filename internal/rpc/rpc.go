@@ -1,5 +1,5 @@
 // Package rpc implements JSON over HTTP for drover's two APIs. A request gets one reply or a stream, and errors keep
-// their kind and next step. HTTP runs over an SSH channel, so the host in a URL is ignored.
+// their kind, codes and next step. HTTP runs over an SSH channel, so the host in a URL is ignored.
 package rpc
 
 import (
@@ -32,6 +32,8 @@ type wireError struct {
 	Error string `json:"error"`
 	Kind  string `json:"kind"`
 	Next  string `json:"next,omitempty"`
+	// Causes is never nil in what this release sends, so that it differs from an error of protocol.Previous.
+	Causes []errs.Cause `json:"causes"`
 }
 
 // line is one line of a stream: a value, or the error or plain end that closes it.
@@ -172,11 +174,16 @@ func transport(ctx context.Context, err error) error {
 }
 
 func (w *wireError) err() error {
-	return &errs.Error{Kind: errs.KindNamed(w.Kind), Msg: w.Error, Next: w.Next}
+	e := &errs.Error{Kind: errs.KindNamed(w.Kind), Msg: w.Error, Next: w.Next, Causes: w.Causes}
+	if w.Causes == nil {
+		e.Causes = previousCauses(e)
+	}
+	return e
 }
 
 func toWire(err error) *wireError {
-	return &wireError{Error: err.Error(), Kind: errs.KindOf(err).String(), Next: errs.NextOf(err)}
+	causes := append([]errs.Cause{}, errs.CausesOf(err)...)
+	return &wireError{Error: err.Error(), Kind: errs.KindOf(err).String(), Next: errs.NextOf(err), Causes: causes}
 }
 
 // WriteError answers a request with err.

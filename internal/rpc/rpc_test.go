@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 
 	"drover/internal/errs"
@@ -105,6 +106,23 @@ func TestAValueWithoutAnEndIsNotWaitedFor(t *testing.T) {
 		}
 		if e.read > 3*MaxBody {
 			t.Errorf("%s: %d bytes were read", what, e.read)
+		}
+	}
+}
+
+func TestCodesCrossTheWireAndWordingsMeanNothing(t *testing.T) {
+	for _, sent := range []error{
+		errs.Wrap(errs.New(errs.Failed, "in other words").WithCause(errs.PointDamaged, "a torn block"), "restore web"),
+		errs.New(errs.Failed, "no file is called %q", "its processes cannot be restored: "),
+	} {
+		mux := http.NewServeMux()
+		Handle(mux, "POST /x", func(*http.Request, None) (None, error) { return None{}, sent })
+		HandleStream(mux, "POST /s", func(*http.Request, None, func(int) error) error { return sent })
+		c := serve(t, mux)
+		for _, got := range []error{Call(t.Context(), c, "POST", "/x", nil, nil), Stream[int](t.Context(), c, "POST", "/s", nil, nil)} {
+			if !slices.Equal(errs.CausesOf(got), errs.CausesOf(sent)) {
+				t.Errorf("%v arrives with %v", sent, errs.CausesOf(got))
+			}
 		}
 	}
 }

@@ -46,6 +46,9 @@ func (o order) target() string { return cmp.Or(o.field("to"), "anywhere") }
 func (o order) options() workerapi.MoveOptions {
 	m := o.moves
 	m.Mode = cmp.Or(migration.Mode(o.field("mode")), m.Mode)
+	if m.Mode == migration.Live {
+		m.Mode = "" // the default, as the command line sends it
+	}
 	return m
 }
 

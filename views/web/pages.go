@@ -201,7 +201,7 @@ func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 // withoutRepeats returns each warning of a set once. The first member repeats those of the others, after their names.
 func withoutRepeats(all []api.Warning) (some []api.Warning) {
 	for _, w := range all {
-		if !slices.ContainsFunc(all, func(o api.Warning) bool { return w.Detail == o.Workload+": "+o.Detail }) &&
+		if !slices.ContainsFunc(all, func(o api.Warning) bool { return w.Repeats(o.Workload) && w.Check == o.Check && w.Mend == o.Mend }) &&
 			!slices.ContainsFunc(some, func(o api.Warning) bool { return o.Finding == w.Finding }) {
 			some = append(some, w)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/track"
+	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
@@ -372,6 +373,10 @@ type Finding struct {
 	// Decision is set if an operator may overrule this refusal. It has the form KIND:THING, and names the one thing that
 	// `drover update --accept` then records. See Decide.
 	Decision string `json:"decision,omitempty"`
+	// Code is set if a program has to tell this finding from the others of its check.
+	Code errs.Code `json:"code,omitempty"`
+	// Member is set if the first member of a set repeats another member's finding. Detail then begins with that name.
+	Member string `json:"member,omitempty"`
 }
 
 // Shown returns the verdict to display: "WARNING" for a finding with the grade Warning, and otherwise f.Verdict.

@@ -38,7 +38,9 @@ func (c client) Command(ctx context.Context, order CommandOrder) (CommandState, 
 }
 
 func (c client) Judge(ctx context.Context, inv Inventory) ([]Finding, error) {
-	return callCheckTarget(ctx, c.http, inv)
+	findings, err := callCheckTarget(ctx, c.http, inv)
+	CodePreviousFindings(findings)
+	return findings, err
 }
 
 func (c client) Workloads(ctx context.Context) ([]workload.Status, error) {

@@ -76,10 +76,6 @@ type Image struct {
 	Bytes   int64     `json:"bytes"`
 }
 
-// AddressesTaken begins the text of a finding or an error which says that a host can start a container, but not restore its
-// processes, because it cannot give it the same addresses.
-const AddressesTaken = "it cannot keep its addresses: "
-
 // Addresses returns the container's addresses on bridges. A nil Container has none.
 func (c *Container) Addresses() (all []netip.Addr) {
 	if c == nil {

@@ -172,23 +172,15 @@ func (k KeptPoints) Compare(l KeptPoints) int {
 	return Point{Epoch: k.Epoch, Number: k.Number, Time: k.Newest}.Compare(Point{Epoch: l.Epoch, Number: l.Number, Time: l.Newest})
 }
 
-// damagedText marks the errors of Damaged. Coordinators recognise them by it, so it is the same in every release.
-const damagedText = "this copy of the restore point is damaged: "
-
 // Damaged returns the error of a restore that has met damage in its point. Another host's copy may be intact.
 func Damaged(what string) error {
-	return errs.New(errs.Failed, "%s%s", damagedText, what).WithNext("see which copies are intact: drover list points")
+	firstLine, _, _ := strings.Cut(what, "\n")
+	return errs.New(errs.Failed, "this copy of the restore point is damaged: %s", what).
+		WithCause(errs.PointDamaged, firstLine).WithNext("see which copies are intact: drover list points")
 }
 
 // DamageIn returns what a Damaged error says, even one from another host, and "" for other errors.
-func DamageIn(err error) string {
-	if err == nil {
-		return ""
-	}
-	_, what, _ := strings.Cut(err.Error(), damagedText)
-	what, _, _ = strings.Cut(what, "\n")
-	return what
-}
+func DamageIn(err error) string { return errs.About(err, errs.PointDamaged) }
 
 // Address is a workload's address and link, as in its spec.
 type Address struct {

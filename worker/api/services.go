@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"drover/internal/crypto/atrest"
@@ -19,22 +18,17 @@ type FilesRequest struct {
 	Key   atrest.Secret   `json:"key,omitempty"`
 }
 
-// unrestorableText marks the errors of Unrestorable. Coordinators recognise them by it.
-const unrestorableText = "its processes cannot be restored: "
-
 // Unrestorable marks a restore's error as a failure to restore the processes, which Calls.StartOnFiles would avoid. It
 // returns nil, a cancellation and an error of Damaged unchanged.
 func Unrestorable(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || DamageIn(err) != "" {
 		return err
 	}
-	return errs.New(errs.KindOf(err), "%s%w", unrestorableText, err)
+	return errs.New(errs.KindOf(err), "its processes cannot be restored: %w", err).WithCode(errs.Unrestorable)
 }
 
 // IsUnrestorable reports whether an error is Unrestorable's, even one from another host.
-func IsUnrestorable(err error) bool {
-	return err != nil && strings.Contains(err.Error(), unrestorableText)
-}
+func IsUnrestorable(err error) bool { return errs.Has(err, errs.Unrestorable) }
 
 // RearmRequest names a unit that its host may not start.
 type RearmRequest struct {

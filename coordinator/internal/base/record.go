@@ -79,7 +79,10 @@ func (n *Node) Hosts() (all []record.Host) {
 // Host returns a host's record, or errs.NotFound.
 func (n *Node) Host(name string) (h record.Host, err error) {
 	n.Read(func(s *record.State) { h, err = Find(s.Hosts, "host", name, "drover list hosts") })
-	return h, err
+	if err != nil {
+		return h, errs.New(errs.NotFound, "%w", err).WithCode(errs.NoSuchHost)
+	}
+	return h, nil
 }
 
 // Workload returns a workload's record, or errs.NotFound.

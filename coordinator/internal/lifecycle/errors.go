@@ -10,10 +10,7 @@ import (
 // failedOn wraps the error with which a workload's owner failed an order. It removes the host's own prefix, so that the
 // message names the operation only once.
 func failedOn(what string, w record.Workload, err error) *errs.Error {
-	cause := shortened{err, err.Error()}
-	for _, noun := range []string{" service ", " workload "} { // hosts of 0.3.0 and before say workload
-		cause.text = strings.TrimPrefix(cause.text, what+noun+w.Name+": ")
-	}
+	cause := shortened{err, strings.TrimPrefix(err.Error(), what+" service "+w.Name+": ")}
 	return errs.New(errs.KindOf(err), "%s %s on %s: %w", what, w.Name, w.Owner, cause)
 }
 

@@ -23,11 +23,12 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 	}
 	if err == nil && l.fleet.NewestPoint(w) != nil {
 		return "", errs.New(errs.Refused, "%s is lost and has restore points, which those of a new start would replace", name).
+			WithCode(errs.EarlierData).
 			WithNext("drover recover %s brings it back; drover start %[1]s starts it from its files on %s; --fresh gives both up", name, w.Owner)
 	}
 	if err == nil && w.FilesUnsure && len(req.Spec.Carried()) > 0 {
 		return "", errs.New(errs.Refused, "%s is lost, and no host is known to have its newest files", name).
-			WithNext("put them on a host, and start it there with --fresh")
+			WithCode(errs.EarlierData).WithNext("put them on a host, and start it there with --fresh")
 	}
 	if err == nil { // it is lost
 		if _, silent := l.fleet.Awake(w.Owner); req.Host == "" && silent == nil && l.node.RefuseCordoned(w.Owner) == nil {
@@ -35,6 +36,7 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 		}
 		if w.Spec.Rootfs != "" && !l.lostAsIs(req) {
 			return "", errs.New(errs.Refused, "%s is lost, and what it has written to its root is on %s; this would start without that", name, w.Owner).
+				WithCode(errs.EarlierData).
 				WithNext("drover start %s starts it there, and drover help update says how to change it; or add --fresh", name)
 		}
 	}
@@ -48,11 +50,13 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 	case there && req.Host == "":
 		return left.Host, nil
 	case there:
-		return "", left.Elsewhere(req.Host).WithNext("start it with --host %s, then drover migrate %s --to %s; or add --fresh", left.Host, name, req.Host)
+		return "", left.Elsewhere(req.Host).WithCode(errs.EarlierData).
+			WithNext("start it with --host %s, then drover migrate %s --to %s; or add --fresh", left.Host, name, req.Host)
 	case req.Host == "":
 		req.Host = "another host"
 	}
-	return "", left.Elsewhere(req.Host).WithNext("bring %s back, or copy its files and add --fresh", left.Host)
+	return "", left.Elsewhere(req.Host).WithCode(errs.EarlierData).
+		WithNext("bring %s back, or copy its files and add --fresh", left.Host)
 }
 
 // areGone reports whether a host says that it has no file in the volumes of a removed workload.

@@ -143,6 +143,11 @@ func (e Examination) refusal(workload string) error {
 		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
 	}
 	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
+	for _, f := range e.Findings {
+		if f.Verdict == workerapi.NoGo {
+			err = err.WithCause(f.Code, f.Detail)
+		}
+	}
 	if e.unmovable() || slices.ContainsFunc(e.otherMembers, func(m examinedMember) bool { return m.exam.unmovable() }) {
 		return UnmovableError{err}
 	}

@@ -93,7 +93,9 @@ func (s *set) findingsOf(i, trees int, exam Examination, err error) []workerapi.
 	findings := exam.OwnFindings()
 	for _, m := range exam.otherMembers[trees-1:] {
 		for _, f := range m.exam.Findings {
-			if f.Detail = m.Name + ": " + f.Detail; f.Verdict == workerapi.NoGo {
+			if f.Verdict == workerapi.NoGo {
+				f.Member = m.Name
+				f.Detail = m.Name + ": " + f.Detail
 				findings = append(findings, f)
 			}
 		}

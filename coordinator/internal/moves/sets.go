@@ -162,6 +162,7 @@ func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, 
 		exam.otherMembers = append(exam.otherMembers, examinedMember{m.Workload, all[i+1]})
 		for _, f := range all[i+1].Findings {
 			if f.Verdict != workerapi.Go || f.Grade != "" {
+				f.Member = m.Name
 				f.Detail = m.Name + ": " + f.Detail
 				exam.Findings = append(exam.Findings, f)
 			}
@@ -186,9 +187,7 @@ func (e Examination) OtherMembers() (names []string) {
 
 // OwnFindings returns the findings without those about the other members.
 func (e Examination) OwnFindings() []workerapi.Finding {
-	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool {
-		return slices.ContainsFunc(e.otherMembers, func(m examinedMember) bool { return strings.HasPrefix(f.Detail, m.Name+": ") })
-	})
+	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool { return f.Member != "" })
 }
 
 // weigh returns a member's findings, after clearing the objections and warnings that no longer apply because the other

@@ -145,7 +145,8 @@ func (ps *Plans) knows(p api.Plan) (err error) {
 	ps.node.Read(func(s *record.State) {
 		for _, host := range slices.Concat(p.Spec.DrainAlso, p.Spec.DrainTo) {
 			if _, ok := s.Hosts[host]; !ok {
-				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover list hosts")
+				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).
+					WithCode(errs.NoSuchHost).WithNext("drover list hosts")
 				return
 			}
 		}
@@ -155,7 +156,8 @@ func (ps *Plans) knows(p api.Plan) (err error) {
 				return
 			}
 			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.Anywhere {
-				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).WithNext("drover list hosts")
+				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).
+					WithCode(errs.NoSuchHost).WithNext("drover list hosts")
 				return
 			}
 		}

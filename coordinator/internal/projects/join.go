@@ -67,7 +67,7 @@ func (p *Projects) catchUp(ctx context.Context, pr project) error {
 
 func cannotJoin(s api.Service, host string, err error) reason.Reason {
 	fix, container := cmp.Or(errs.NextOf(err), "fix that"), strings.TrimPrefix(s.Name, "docker:")
-	if strings.Contains(fix, "--volume") {
+	if errs.Has(err, errs.NeedsVolume) {
 		fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s`", s.Spec.Name, container, host)
 	}
 	return reason.New(reason.ServiceNotAdopted, "%s on %s cannot join compose project %s: %v", s.Name, host, s.Project, err).

@@ -13,7 +13,7 @@ import (
 func TestAContainerThatNeedsAFlagIsAdoptedByHand(t *testing.T) {
 	s := api.Service{Spec: &workload.Spec{Name: "db"}}
 	s.Name = "docker:db"
-	why := cannotJoin(s, "alpha", errs.New(errs.Refused, "it writes to /data").WithNext("adopt it with --volume /data"))
+	why := cannotJoin(s, "alpha", errs.New(errs.Refused, "it writes to /data").WithCode(errs.NeedsVolume).WithNext("adopt it with --volume /data"))
 	if why.Code != reason.ServiceNotAdopted || !strings.Contains(why.Command, "drover adopt db --container docker:db --host alpha") {
 		t.Errorf("got %+v", why)
 	}

@@ -2,9 +2,9 @@ package protection
 
 import (
 	"slices"
-	"strings"
 
 	"drover/coordinator/record"
+	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
@@ -22,7 +22,7 @@ func (pr *Protector) MayStartAfresh(w record.Workload) bool {
 // withFallback returns a point host's findings without those that a recovery overcomes by starting afresh. It notes that
 // as a loss.
 func (pr *Protector) withFallback(w record.Workload, findings []workerapi.Finding) []workerapi.Finding {
-	isTaken := func(f workerapi.Finding) bool { return strings.HasPrefix(f.Detail, workerapi.AddressesTaken) }
+	isTaken := func(f workerapi.Finding) bool { return f.Code == errs.AddressesLost }
 	i := slices.IndexFunc(findings, isTaken)
 	if i < 0 || !pr.MayStartAfresh(w) {
 		return findings

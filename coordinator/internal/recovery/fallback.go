@@ -2,23 +2,19 @@ package recovery
 
 import (
 	"context"
-	"strings"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/model/migration"
-	workerapi "drover/worker/api"
 )
 
 // takenAddresses returns why a workload is to start afresh after a recovery that has failed with err, or "" if it is not.
 func (rc *Recovery) takenAddresses(name string, err error) string {
-	if err == nil {
-		return ""
-	}
-	_, why, _ := strings.Cut(err.Error(), workerapi.AddressesTaken)
+	why := errs.About(err, errs.AddressesLost)
 	if w, unknown := rc.node.Workload(name); why == "" || unknown != nil || !rc.protection.MayStartAfresh(w) {
 		return ""
 	}
-	return workerapi.AddressesTaken + why
+	return why
 }
 
 // recoverOrStart is recoverOnce, and falls back to the point's files if containers cannot keep their addresses.

@@ -37,7 +37,7 @@ func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api
 			if errs.KindOf(err) == errs.NotFound {
 				return own, lacks
 			}
-			return own, errs.New(errs.KindOf(err), "%s; and off-site: %w", lacks.Error(), err).WithNext("%s", errs.NextOf(err))
+			return own, errs.New(errs.KindOf(err), "%w; and off-site: %w", lacks, err).WithNext("%s", errs.NextOf(err))
 		}
 	}
 	if !o.Point.IsZero() {

@@ -144,7 +144,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if note := earlierNote(name, out.Recovery); note != "" && err == nil {
 		out.Workload.Status.Notes = append(out.Workload.Status.Notes, note)
 	}
-	if holder := workload.AddressHolder(w.Spec, err); vouched && holder != "" && holder != workload.ThisHost {
+	if holder := errs.About(err, errs.AddressTaken); vouched && holder != "" && holder != workload.ThisHost {
 		err = notOff(w, o.Off, holder)
 	}
 	return out, err

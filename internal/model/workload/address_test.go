@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"drover/internal/errs"
 )
 
 func TestWhoHasAWorkloadsAddressIsKnownFromTheRefusal(t *testing.T) {
@@ -17,10 +19,8 @@ func TestWhoHasAWorkloadsAddressIsKnownFromTheRefusal(t *testing.T) {
 		{errors.New("no memory"), ""},
 		{AddressTaken(web, ThisHost), ThisHost},
 		{fmt.Errorf("recover web on beta: %w", AddressTaken(web, machine)), machine},
-		{errors.New("address 10.77.0.50 of workload web is taken: " + machine + " has it"), machine}, // other releases
-		{AddressTaken(Spec{Name: "cache", Address: "10.77.0.51/24"}, machine), ""},
 	} {
-		if got := AddressHolder(web, c.err); got != c.want {
+		if got := errs.About(c.err, errs.AddressTaken); got != c.want {
 			t.Errorf("of %v it is %q, want %q", c.err, got, c.want)
 		}
 	}

@@ -59,10 +59,8 @@ type Finding struct {
 	// OnlyMoves says that a protection does too.
 	Decision  string
 	OnlyMoves bool
+	Code      errs.Code // as in workerapi.Finding
 }
-
-// PortsStay is the detail of the warning for a container that publishes ports, and has no address of its own.
-const PortsStay = "its published ports will be at the target's address"
 
 // Findings collects the results of checks.
 type Findings []Finding
@@ -83,6 +81,9 @@ func (r *Findings) Note(fix, format string, args ...any) {
 	*r = append(*r, Finding{Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
+// SetCode gives the latest finding a code.
+func (r Findings) SetCode(code errs.Code) { r[len(r)-1].Code = code }
+
 // OnlyLive marks the findings as ones that do not refuse a cold move, and returns them.
 func (r Findings) OnlyLive() Findings {
 	for i := range r {
@@ -100,7 +101,7 @@ func ColdRefusal(all []Finding) error {
 func Refusal(all []Finding) error {
 	for _, r := range all {
 		if r.Refuses {
-			return errs.New(errs.Refused, "%s", r.Detail).WithNext("%s", r.Mend)
+			return errs.New(errs.Refused, "%s", r.Detail).WithCause(r.Code, r.Detail).WithNext("%s", r.Mend)
 		}
 	}
 	return nil

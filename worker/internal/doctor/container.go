@@ -97,6 +97,7 @@ func addManagerFindings(f *base.Findings, all []container.Finding) {
 		default:
 			f.OK(base.ContainerCheck, "%s", r.Detail)
 		}
+		f.SetCode(r.Code)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/wait"
@@ -57,7 +58,8 @@ type Filling struct {
 // the log.
 type fillingRecord struct {
 	Filling
-	Error string `json:"error,omitempty"`
+	Error     string `json:"error,omitempty"`
+	Abandoned bool   `json:"abandoned,omitempty"` // Error is engine.ErrAbandoned
 }
 
 // ReadFilling returns the latest progress of dir's filler. It fails with errs.Failed if the filler has failed or exited
@@ -83,6 +85,8 @@ func ReadFilling(dir Dir) (Filling, error) {
 		f.Runnable, f.CPU = activity(p.pid)
 	}
 	switch {
+	case stored.Abandoned:
+		return f, errs.New(errs.Failed, "the filler failed after %d of %d MiB: the engine %w", f.Done>>20, f.All>>20, engine.ErrAbandoned)
 	case stored.Error != "":
 		return f, errs.New(errs.Failed, "the filler failed after %d of %d MiB: %s", f.Done>>20, f.All>>20, stored.Error)
 	case ended && !f.Over:
@@ -259,6 +263,7 @@ func (n *fillingNote) failed(why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.stored.Error = why.Error()
+	n.stored.Abandoned = errors.Is(why, engine.ErrAbandoned)
 	_ = n.write(n.stored.Filling) // its exit shows the failure too
 }
 

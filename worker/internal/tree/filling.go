@@ -1,8 +1,9 @@
 package tree
 
 import (
-	"strings"
+	"errors"
 
+	"drover/engine"
 	"drover/internal/errs"
 )
 
@@ -10,8 +11,8 @@ import (
 // filling is Filler.Filling. A filler that has failed only because the restore did is left out.
 func WithFillerError(restore error, filling func() (Filling, error)) error {
 	_, err := filling()
-	if err == nil || errs.KindOf(err) != errs.Failed || strings.Contains(err.Error(), "abandoned the restore") {
+	if restore == nil || err == nil || errs.KindOf(err) != errs.Failed || errors.Is(err, engine.ErrAbandoned) {
 		return restore
 	}
-	return errs.Wrap(restore, "%s", err.Error())
+	return errs.New(errs.KindOf(restore), "%w: %w", err, restore).WithNext("%s", errs.NextOf(restore))
 }

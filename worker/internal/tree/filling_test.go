@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/engine"
 	"drover/internal/errs"
 )
 
@@ -12,13 +13,20 @@ func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
 	broken := errors.New("broken pipe")
 	for filler, quoted := range map[error]bool{
 		nil: false,
-		errs.New(errs.NotFound, "there is no filler"):                          false,
-		errs.New(errs.Failed, "the filler failed: CRIU abandoned the restore"): false,
-		errs.New(errs.Failed, "the filler failed: the index is torn"):          true,
+		errs.New(errs.NotFound, "there is no filler"):                       false,
+		errs.New(errs.Failed, "the filler failed: %w", engine.ErrAbandoned): false,
+		errs.New(errs.Failed, "the filler failed: the index is torn"):       true,
 	} {
 		got := WithFillerError(broken, func() (Filling, error) { return Filling{}, filler })
 		if !errors.Is(got, broken) || strings.Contains(got.Error(), "filler") != quoted {
 			t.Errorf("with %v: %v", filler, got)
 		}
+	}
+}
+
+func TestAFailedRestoreHasTheCodeOfItsFiller(t *testing.T) {
+	damaged := errs.New(errs.Failed, "a block is torn").WithCode(errs.PointDamaged)
+	if got := WithFillerError(errors.New("broken pipe"), func() (Filling, error) { return Filling{}, damaged }); !errs.Has(got, errs.PointDamaged) {
+		t.Errorf("%v has the codes %v", got, errs.CodesOf(got))
 	}
 }

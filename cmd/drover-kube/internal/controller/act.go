@@ -74,7 +74,7 @@ func (h hop) conclude(ctx context.Context, a decide.Action) error {
 	case decide.DropOld:
 		return h.dropOld(ctx)
 	case decide.DropNew:
-		if err := h.discardNewClaims(ctx, a.Why); err != nil {
+		if err := h.discardNewClaims(ctx, a.Occupied || wasOccupied(a.Why)); err != nil {
 			return err
 		}
 		return h.drop(ctx, h.New)

@@ -87,7 +87,9 @@ func (h hop) refused(ctx context.Context, err error) error {
 	if err == nil || client.Transient(err) {
 		return err
 	}
-	return h.act(ctx, decide.Failed(h.View, pods.ByDrover, strings.TrimSuffix(err.Error()+": "+errs.NextOf(err), ": ")))
+	failed := decide.Failed(h.View, pods.ByDrover, strings.TrimSuffix(err.Error()+": "+errs.NextOf(err), ": "))
+	failed.Arrival.Failure.Occupied = errs.Has(err, errs.VolumeNotEmpty)
+	return h.act(ctx, failed)
 }
 
 func (h hop) adopt(ctx context.Context, ordered pods.Arrival) error {

@@ -33,6 +33,11 @@ func unfitNodes(ctx context.Context, drover api.Calls, nodes ...core.Node) (map[
 	if err != nil {
 		return nil, err
 	}
+	return unfitAmong(hosts, nodes...), nil
+}
+
+// unfitAmong is unfitNodes for a cluster that has those hosts.
+func unfitAmong(hosts []api.Host, nodes ...core.Node) map[string]string {
 	byName, unfit := map[string]api.Host{}, map[string]string{}
 	for _, h := range hosts {
 		byName[h.Name] = h
@@ -40,16 +45,22 @@ func unfitNodes(ctx context.Context, drover api.Calls, nodes ...core.Node) (map[
 	for _, n := range nodes {
 		switch h, joined := byName[hostOf(n.Name)]; {
 		case !joined:
-			unfit[n.Name] = notJoined + hostOf(n.Name)
+			unfit[n.Name] = "has not joined drover's cluster as " + hostOf(n.Name)
 		case h.State != "up":
 			unfit[n.Name] = "has a worker that does not answer"
 		case !h.Facts.Pods:
-			unfit[n.Name] = notSetUp
+			unfit[n.Name] = "is not set up: run drover-kube node there"
 		case h.Cordoned:
 			unfit[n.Name] = "is cordoned in drover"
 		}
 	}
-	return unfit, nil
+	return unfit
+}
+
+// isUnprepared reports whether a node is unfit only until drover-kube node has run there.
+func isUnprepared(hosts []api.Host, node string) bool {
+	i := slices.IndexFunc(hosts, func(h api.Host) bool { return h.Name == hostOf(node) })
+	return i < 0 || hosts[i].State == "up" && !hosts[i].Facts.Pods
 }
 
 // drainTaints mark a node that the cluster autoscaler or Karpenter drains.
@@ -88,9 +99,13 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 		if node == nil {
 			return decide.Place{Unfit: "is gone"}, err
 		}
-		unfit, err := unfitNodes(ctx, h.drover, *node)
-		p.Unfit, p.Young = unfit[node.Name], h.isYoung(node) && isUnprepared(unfit[node.Name])
-		return p, err
+		hosts, err := h.drover.Hosts(ctx)
+		if err != nil {
+			return p, err
+		}
+		p.Unfit = unfitAmong(hosts, *node)[node.Name]
+		p.Young = h.isYoung(node) && isUnprepared(hosts, node.Name)
+		return p, nil
 	}
 	return p, nil
 }
@@ -98,8 +113,3 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 func (h hop) isYoung(n *core.Node) bool {
 	return h.Now.Sub(n.CreationTimestamp.Time) < decide.NodeWithin
 }
-
-// Why a node is unfit that may yet be set up.
-const notJoined, notSetUp = "has not joined drover's cluster as ", "is not set up: run drover-kube node there"
-
-func isUnprepared(unfit string) bool { return strings.HasPrefix(unfit, notJoined) || unfit == notSetUp }

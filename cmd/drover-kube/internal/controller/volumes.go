@@ -229,11 +229,11 @@ func (h hop) volumeFailed(ctx context.Context, err error) error {
 	return h.act(ctx, decide.Failed(h.View, pods.ByVolume, err.Error()))
 }
 
-// discardNewClaims deletes the claims of a replacement that is given up because of why. A volume in which the worker has
-// found somebody's files is retained.
-func (h hop) discardNewClaims(ctx context.Context, why string) error {
+// discardNewClaims deletes the claims of a replacement that is given up. Their volumes are retained if the worker has
+// found somebody's files in one.
+func (h hop) discardNewClaims(ctx context.Context, occupied bool) error {
 	return h.eachNewClaim(ctx, func(ctx context.Context, c *claims.Claim) error {
-		if strings.Contains(why, "is not empty") {
+		if occupied {
 			if err := h.retain(ctx, c); err != nil {
 				return err
 			}

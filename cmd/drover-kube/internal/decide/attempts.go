@@ -160,5 +160,5 @@ func (v View) failed(f pods.Failure) Action {
 	case v.leaves() && v.move().Next == v.New.UID:
 		return v.again(f)
 	}
-	return Action{Kind: DropNew, Why: f.Why}
+	return Action{Kind: DropNew, Why: f.Why, Occupied: f.Occupied}
 }

@@ -99,12 +99,13 @@ const (
 
 // Action is one step.
 type Action struct {
-	Kind    Kind
-	Why     string
-	Reason  string // of a failure: one of pods.Reasons
-	Usual   bool   // Why is nothing to warn of
-	Move    pods.Move
-	Arrival pods.Arrival
+	Kind     Kind
+	Why      string
+	Reason   string // of a failure: one of pods.Reasons
+	Occupied bool   // of DropNew; see pods.Failure
+	Usual    bool   // Why is nothing to warn of
+	Move     pods.Move
+	Arrival  pods.Arrival
 }
 
 // Timeouts of the steps.

@@ -163,6 +163,8 @@ type Failure struct {
 	At      time.Time `json:"at"`
 	NoPlace bool      `json:"no_place,omitempty"` // the scheduler has found no node
 	Reason  string    `json:"reason,omitempty"`   // one of Reasons
+	// Occupied says that a new volume has somebody else's files, and so must not be deleted with its claim.
+	Occupied bool `json:"occupied,omitempty"`
 }
 
 // Outcome is the annotation of a pod whose move is over.

@@ -116,7 +116,7 @@ func (p *planner) host(w Workload, text string) string {
 		p.hosts[text] = p.hosts[p.spell(text)]
 	}
 	if p.hosts[text] == "" {
-		p.refuse(w, errs.New(errs.NotFound, "no host is called %.100q", text).WithNext("drover list hosts"))
+		p.refuse(w, errs.New(errs.NotFound, "no host is called %.100q", text).WithCode(errs.NoSuchHost).WithNext("drover list hosts"))
 	}
 	return p.hosts[text]
 }
@@ -199,7 +199,7 @@ func (p *planner) create(w Workload, spec workload.Spec) Step {
 	changes := slices.Concat(Differences(nothing, spec), compare("label ", nil, labelSettings(w.Labels)), compare("", nil, member))
 	s.change(changes, func(ctx context.Context, c Cluster, out *Outcome) error {
 		made, err := c.Run(ctx, req)
-		if strings.Contains(errs.NextOf(err), "--fresh") { // a file in git must not hold a wish to start on nothing
+		if errs.Has(err, errs.EarlierData) { // a file in git must not hold a wish to start on nothing
 			return errs.New(errs.KindOf(err), "%w", err).WithNext("name that host in the file; or start it once by hand, with --fresh")
 		}
 		if err != nil {

@@ -74,11 +74,12 @@ func (p *JSONPrinter) Answered() {}
 func (p *JSONPrinter) Fail(err error) {
 	kind := errs.KindOf(err)
 	_ = json.NewEncoder(p.Err).Encode(struct { // there is nobody else to tell
-		Error string `json:"error"`
-		Kind  string `json:"kind"`
-		Code  int    `json:"code"`
-		Next  string `json:"next,omitempty"`
-	}{OneLine(err.Error()), kind.String(), kind.ExitCode(), errs.NextOf(err)})
+		Error  string      `json:"error"`
+		Kind   string      `json:"kind"`
+		Code   int         `json:"code"`
+		Next   string      `json:"next,omitempty"`
+		Causes []errs.Code `json:"causes,omitempty"`
+	}{OneLine(err.Error()), kind.String(), kind.ExitCode(), errs.NextOf(err), errs.CodesOf(err)})
 }
 
 // quiet is the longest gap between progress lines when the stage does not change.

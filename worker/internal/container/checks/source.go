@@ -115,7 +115,8 @@ func SizeOf(ctx context.Context, path string) (int64, error) {
 // NotePorts warns if the container publishes ports, and the workload has no address that moves with it.
 func (e *Source) NotePorts() {
 	if len(e.Report.Needs.Ports) > 0 && e.Spec.Address == "" {
-		e.Note("adopt it with --address, and have clients use that", container.PortsStay)
+		e.Note("adopt it with --address, and have clients use that", "its published ports will be at the target's address")
+		e.SetCode(errs.PortsStay)
 	}
 }
 
@@ -144,10 +145,13 @@ func (e *Source) CheckBinds() {
 			dir = filepath.Dir(dir)
 		}
 		fix := "adopt it with --volume " + dir + " if all of that is the container's, or with --volume " + dir + ":shared if every host has it"
+		code := errs.NeedsVolume
 		if discover.IsSystem(dir) || discover.IsSystem(mounts.Resolve(dir)) {
 			fix = dir + " belongs to the host and cannot move: give the container a named volume instead"
+			code = ""
 		}
 		e.Refuse(fix+"; or mount it with :ro", "container %s may write this host's %s", e.Report.Needs.Name, m.Source)
+		e.SetCode(code)
 	}
 }
 

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -18,7 +19,8 @@ import (
 // AsRefusal turns an error that has advice into a finding that refuses the move. Any other error is returned as it is.
 func AsRefusal(err error) ([]container.Finding, error) {
 	if next := errs.NextOf(err); next != "" {
-		return []container.Finding{{Refuses: true, Detail: err.Error(), Mend: next}}, nil
+		code := cmp.Or(errs.CodesOf(err)...)
+		return []container.Finding{{Refuses: true, Detail: err.Error(), Mend: next, Code: code}}, nil
 	}
 	return nil, err
 }

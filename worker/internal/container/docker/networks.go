@@ -22,6 +22,9 @@ import (
 	"drover/worker/internal/network"
 )
 
+// addressesLost begins the text of errs.AddressesLost.
+const addressesLost = "it cannot keep its addresses: "
+
 // A container keeps its addresses, so the target needs its networks with the source's subnets. drover creates those
 // that are missing, and removes them with their last container. In docker's default network a container cannot choose
 // its address.
@@ -199,7 +202,8 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 		case why != "" && afresh:
 			found.Note("", "it gets another address: %s", why)
 		case why != "":
-			found.Refuse(fixAddresses, "%s%s", workerapi.AddressesTaken, why)
+			found.Refuse(fixAddresses, "%s", addressesLost+why)
+			found.SetCode(errs.AddressesLost)
 		case !afresh && h.isBusy(name) && slices.ContainsFunc(addresses, isExposed):
 			found.Note("create the container anew after the move, or move it with --mode cold",
 				"other containers use network %s here, and one may take its address while it is down; a start by drover then gives it another", name)
@@ -256,7 +260,7 @@ func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh bool) (
 		case why == "":
 			kept, err = addressesIn(was.addresses()), d.provide(ctx, h, n, was, r.Taken[n.Name])
 		case !afresh:
-			err = errs.New(errs.Conflict, "%s%s", workerapi.AddressesTaken, why).WithNext(fixAddresses)
+			err = errs.New(errs.Conflict, "%s", addressesLost+why).WithCause(errs.AddressesLost, addressesLost+why).WithNext(fixAddresses)
 		case !exists:
 			err = d.makeElsewhere(ctx, h, n, r.Networks)
 		}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/checks"
@@ -106,6 +107,7 @@ func (e *examination) keepVolumes() {
 	})
 	if n := len(e.Report.Volumes); n > workload.MostFound {
 		e.Refuse("name a directory that has several of them with --volume, or remove unused ones", "it has %d volumes, and at most %d are detected", n, workload.MostFound)
+		e.SetCode(errs.NeedsVolume)
 	}
 	for _, other := range e.others {
 		isTied := slices.ContainsFunc(e.Report.Mates, func(m container.Peer) bool { return m.ID == other.ID && m.Needed })

@@ -247,7 +247,8 @@ func (m podMounts) checkReceives(v container.PodVolume, bytes int64) error {
 		if info, err := d.Info(); err == nil && info.Mode().IsRegular() && info.Size() == 0 && m.isMountPoint(v, path) {
 			return nil
 		}
-		return errs.New(errs.Refused, "the new volume %s is not empty: it has %s", v.Name, path).WithNext("offer only empty PersistentVolumes in its class")
+		return errs.New(errs.Refused, "the new volume %s is not empty: it has %s", v.Name, path).
+			WithCode(errs.VolumeNotEmpty).WithNext("offer only empty PersistentVolumes in its class")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
@@ -81,13 +82,23 @@ func (f *Findings) Warn(check, fix, format string, args ...any) {
 }
 
 // PrepareOr returns the advice for something that a target lacks: drover prepare, or what to do by hand. A tree with
-// a root of its own needs nothing of the host's.
+// a root of its own needs nothing of the host's. Call Unprepared after the finding.
 func (f *Findings) PrepareOr(inv workerapi.Inventory, byHand string) string {
 	if inv.Spec.Traits().OwnRoot {
 		return byHand
 	}
 	return fmt.Sprintf("run `drover prepare %s`, or %s", f.Host, byHand)
 }
+
+// Unprepared gives the latest finding the code that goes with the advice of PrepareOr.
+func (f *Findings) Unprepared(inv workerapi.Inventory) {
+	if !inv.Spec.Traits().OwnRoot {
+		f.SetCode(errs.Unprepared)
+	}
+}
+
+// SetCode gives the latest finding a code.
+func (f *Findings) SetCode(code errs.Code) { f.List[len(f.List)-1].Code = code }
 
 // OnlyLive marks the latest finding as one that does not apply to a cold move, which restarts the workload.
 func (f *Findings) OnlyLive() { f.List[len(f.List)-1].Live = true }

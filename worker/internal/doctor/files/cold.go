@@ -49,6 +49,7 @@ func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory)
 	}
 	if len(programs) > 0 {
 		f.Refuse("files", f.PrepareOr(inv, "install it here: a cold move starts this host's programs"), "its program is not here: %s", base.Some(programs))
+		f.Unprepared(inv)
 	}
 	if len(libraries) > 0 { // another version has other names; if the start does fail, the move is rolled back
 		f.Warn("files", "copy what it needs from "+inv.Host, "it uses parts of programs that are missing here: %s", base.Some(libraries))

@@ -37,10 +37,14 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 			bad++
 			if told++; told <= most {
 				fix := dst.fixFile(inv, want) + orRun(inv, want)
-				if !here && isPrepared(want) {
+				preparable := !here && isPrepared(want)
+				if preparable {
 					fix = f.PrepareOr(inv, fix)
 				}
 				f.Refuse("files", fix, "%s %s", want.Path, c.differs)
+				if preparable {
+					f.Unprepared(inv)
+				}
 			}
 		case c.uncompared != "":
 			uncompared[c.uncompared] = append(uncompared[c.uncompared], want.Path)

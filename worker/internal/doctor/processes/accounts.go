@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -87,15 +88,18 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 		switch {
 		case d.taken:
 			f.Refuse("users", d.fix+"; `drover prepare "+f.Host+"` prints the commands", "%s, who would get the service's files", d.detail)
+			f.SetCode(errs.Unprepared)
 		case byName && d.renumbered && len(inv.Spec.Volumes) > 0:
 			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, cmp.Or(inv.Unit, inv.Workload))
 		case byName && !d.renumbered:
 			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s: its next start here may need that name", d.detail)
+			f.Unprepared(inv)
 			f.List[len(f.List)-1].InPoints = true // a recovery needs only the number
 		case d.renumbered:
 			f.Warn("users", d.fix, "%s: the service and its files keep the number", d.detail)
 		default:
 			f.Warn("users", f.PrepareOr(inv, d.fix), "%s: the service and its files keep the number", d.detail)
+			f.Unprepared(inv)
 		}
 	}
 	dst.checkOtherOwners(f, inv)

@@ -102,6 +102,7 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	for _, program := range inv.Installed {
 		if !strings.HasSuffix(program, ".service") && !files.Exists(program) {
 			f.Undecided(managerCheck, "differs:"+program, f.PrepareOr(inv, "install it here"), "%s could not start again here without %s", inv.Unit, program)
+			f.Unprepared(inv)
 		}
 	}
 }
@@ -118,6 +119,7 @@ func refuseMissingUnit(f *base.Findings, inv workerapi.Inventory) {
 	default:
 		f.Undecided(managerCheck, "unit:"+inv.Unit, fix, lacks+"the service would not be started again after a crash or a boot", inv.Unit)
 	}
+	f.Unprepared(inv)
 	// A recovery installs any unit that is no package's.
 	f.List[len(f.List)-1].InPoints = inv.Configuration == nil || !inv.Configuration.Packaged
 }
@@ -128,6 +130,7 @@ func CheckUnitForStart(f *base.Findings, inv workerapi.Inventory, o supervisor.O
 	case inv.Unit == "":
 	case o.Cgroup == "":
 		f.Refuse(managerCheck, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could start it", inv.Unit)
+		f.Unprepared(inv)
 	case o.Runs:
 		f.Refuse(managerCheck, "systemctl stop "+inv.Unit, "%s runs here already: it would be a second one", inv.Unit)
 	default:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -108,7 +109,7 @@ func (set *search) shareAddress(here []workload.Status) workload.Spec {
 		isMember := slices.ContainsFunc(set.tree.Container.Mates, func(m container.Peer) bool { return m.ID == container.IDIn(w.Cgroup) })
 		if isMember && w.Spec.Address != "" {
 			spec.Address = w.Spec.Address
-			f.List = slices.DeleteFunc(f.List, func(found workerapi.Finding) bool { return found.Detail == container.PortsStay })
+			f.List = slices.DeleteFunc(f.List, func(found workerapi.Finding) bool { return found.Code == errs.PortsStay })
 			break
 		}
 	}

@@ -1,7 +1,6 @@
 package sockets
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -37,6 +36,12 @@ func (src *Source) NotePipe(p *base.Process, fd, name, info string) {
 	src.pipes[name] = ends
 }
 
+// cutPipe is a pipe whose other end is outside the tree. What describes the process that holds that end.
+type cutPipe struct {
+	base.Owner
+	holder int // its pid
+}
+
 // FindOtherEnds finds pipes and unix sockets whose other end is held outside the tree. CRIU refuses such a socket,
 // and restores such a pipe with that end closed, which causes SIGPIPE or EOF. An end that is already closed does not
 // matter.
@@ -68,7 +73,7 @@ func (src *Source) FindOtherEnds() {
 			o.What = "process " + strconv.Itoa(pid) + " (" + base.CommOf(pid) + ")"
 			switch {
 			case strings.HasPrefix(name, "pipe:"):
-				src.cutPipes = append(src.cutPipes, o)
+				src.cutPipes = append(src.cutPipes, cutPipe{o, pid})
 			case address != "":
 				o.What = "with " + o.What + " at " + strconv.Quote(address)
 				src.Unix.Resettable = append(src.Unix.Resettable, o)
@@ -116,14 +121,12 @@ func (e pipeEnds) otherIsClosed() bool {
 // IgnorePipesTo forgets the pipes whose other end a given process holds. It is for a container's monitor, whose
 // counterpart on the target takes its place.
 func (src *Source) IgnorePipesTo(pid int) {
-	src.cutPipes = slices.DeleteFunc(src.cutPipes, func(o base.Owner) bool {
-		return strings.HasPrefix(o.What, fmt.Sprintf("process %d ", pid))
-	})
+	src.cutPipes = slices.DeleteFunc(src.cutPipes, func(p cutPipe) bool { return p.holder == pid })
 }
 
 // CheckPipes refuses a tree with a pipe whose other end stays on this host.
 func (src *Source) CheckPipes(f *base.Findings) {
 	if len(src.cutPipes) > 0 {
-		f.Refuse("pipes", "start it with its output in files, or adopt the processes' common parent", "the other end of a pipe of %s stays behind, with %s", base.Who(src.cutPipes[:1]), src.cutPipes[0].What)
+		f.Refuse("pipes", "start it with its output in files, or adopt the processes' common parent", "the other end of a pipe of %s stays behind, with %s", base.Who([]base.Owner{src.cutPipes[0].Owner}), src.cutPipes[0].What)
 	}
 }

@@ -43,7 +43,7 @@ type Source struct {
 	relayed   []Connection          // TCP connections that this host will relay after a move; What names the two ends
 	flows     []network.Flow        // the conntrack entries by which the host forwards the workload's address to its container
 	pipes     map[string]pipeEnds   // by "pipe:[inode]"
-	cutPipes  []base.Owner          // pipes whose other end is outside the tree; What is the process that holds it
+	cutPipes  []cutPipe
 }
 
 // NewSource returns an empty Source for a tree.

@@ -149,6 +149,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 		aside, err := m.Restorer.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
 			r.Notes = append(r.Notes, container.DisplacedNote+aside)
+			r.Displaced = cmp.Or(r.Displaced, aside)
 			err = errors.Join(err, h.Asides.Add(r.Spec.Name, c.Store, aside))
 		}
 		if err != nil {

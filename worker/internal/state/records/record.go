@@ -59,6 +59,8 @@ type Record struct {
 	Restoring *Restoring `json:"restoring,omitempty"`
 	// Notes tell the user which settings the tree lost when it was adopted or restored.
 	Notes []string `json:"-"`
+	// Displaced is where a restore has put the layer and the log of the container that this host had, or "".
+	Displaced string `json:"-"`
 	// Before is the state that a migration's source tree returns to on a rollback.
 	Before workload.State `json:"before,omitempty"`
 	// Added is the number of trailing volumes that were discovered for this migration.

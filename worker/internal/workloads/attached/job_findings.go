@@ -117,6 +117,7 @@ func (f *findings) addArrivingJobs(ctx context.Context, units supervisor.Units, 
 		}
 		if lacks != nil {
 			one := f.add(jobsCheck, f.prepare()+leave, "%s, which this host lacks", lacks)
+			one.Code = errs.Unprepared
 			one.Verdict, one.Grade = workerapi.NoGo, ""
 		}
 		unit, err := units.Describe(ctx, j.Unit)

@@ -50,6 +50,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 	f.addComing(spec, inv.Host, all, h, c.leftBy(spec.Name))
 	for _, missing := range h.Missing(b.Files.Needs) {
 		f.undecided(filesCheck, "differs:"+missing, f.prepare(), "its settings or jobs need %s, which is not installed here", missing)
+		f.setCode(errs.Unprepared)
 	}
 	units, err := supervisor.OpenUnits(ctx)
 	if err != nil {
@@ -64,6 +65,9 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 }
 
 func (f *findings) prepare() string { return "run `drover prepare " + f.host + "`" }
+
+// setCode gives the latest finding a code.
+func (f *findings) setCode(code errs.Code) { f.list[len(f.list)-1].Code = code }
 
 // leftBy outlines the start files that a workload has left here.
 func (c *Controller) leftBy(name string) (left startfiles.Set) {
@@ -82,13 +86,16 @@ func (f *findings) addDeclined(spec workload.Spec, source string, all []startfil
 			continue
 		}
 		fix := "copy it from " + source + ", as with rsync -a"
+		var code errs.Code
 		if startfiles.IsUnitFile(d.Root.Path) && !d.Changes[0].From.Exists() {
 			fix = f.prepare()
+			code = errs.Unprepared
 		} else if d.Root.Summed {
 			fix += "; or, for it to move along, " + spec.AgainWith([]string{d.Root.Path})
 		}
 		f.undecided(filesCheck, "differs:"+d.Root.Path, fix,
 			"the service would use this host's %s, which is missing or differs, and is not replaced: %s", some(d.Paths()), d.Obstacle)
+		f.setCode(code)
 	}
 }
 
@@ -127,6 +134,7 @@ func (f *findings) addRequiredUnits(ctx context.Context, units supervisor.Units,
 		}
 		if required.File == "" {
 			f.undecided(filesCheck, "unit:"+name, f.prepare(), "%s could not start again here without %s", inv.Unit, name)
+			f.setCode(errs.Unprepared)
 		}
 	}
 	return nil

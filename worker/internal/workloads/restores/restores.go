@@ -8,7 +8,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"drover/engine"
 	"drover/internal/crypto/atrest"
@@ -165,7 +164,7 @@ func (rs *Restorer) RestoreAs(
 		rs.Follower.PutBackLocked(e, old, disarmed)
 		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
 		if old.Listed() && !m.Point { // a recovery has its own advice
-			err = withDisplaced(err, notes)
+			err = withDisplaced(err, r.Displaced)
 		}
 		return workload.Status{}, err
 	}
@@ -177,14 +176,13 @@ func (rs *Restorer) RestoreAs(
 	return st, nil
 }
 
-// withDisplaced adds to the error of a restore that it has removed this host's container, if its notes say so.
-func withDisplaced(err error, notes []string) error {
-	i := slices.IndexFunc(notes, func(note string) bool { return strings.HasPrefix(note, container.DisplacedNote) })
-	if i < 0 {
+// withDisplaced adds to the error of a restore that it has removed this host's container, if it has set its files aside.
+func withDisplaced(err error, aside string) error {
+	if aside == "" {
 		return err
 	}
 	return errs.New(errs.KindOf(err), "%w", err).WithNext("%s; then repeat the restore, or create the container anew, since it was removed: %s",
-		cmp.Or(errs.NextOf(err), "fix that"), notes[i])
+		cmp.Or(errs.NextOf(err), "fix that"), container.DisplacedNote+aside)
 }
 
 // Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
