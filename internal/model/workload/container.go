@@ -21,7 +21,8 @@ var (
 	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
 )
 
-// IsContainer reports whether a container manager runs the tree. It runs no drill's copy. For a container:
+// IsContainer reports whether a container manager runs the tree. A drill's copy of a container has no manager, and
+// does not count. For a container:
 //
 //   - The root is an image plus a writable layer. Moves and restore points carry these, and no single programs.
 //   - The manager lists the data directories, which cannot change while the tree runs.
