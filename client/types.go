@@ -1,9 +1,8 @@
 package client
 
 import (
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
-	"drover/internal/linux/image"
 	"drover/internal/model/labels"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
@@ -37,7 +36,7 @@ type (
 	// WrappedKey is the key of restore points, encrypted for a recovery key.
 	WrappedKey = recoverykey.Wrapped
 	// PointKeys are the keys of a workload's restore points.
-	PointKeys = atrest.Secret
+	PointKeys = keyring.Secret
 	// Spec describes a workload.
 	Spec = workload.Spec
 	// WorkloadKind is "run" or "adopt".
@@ -64,10 +63,6 @@ type (
 	Announce = routes.Announce
 	// Passing is transit traffic: the connections that a host forwards for a workload on another host.
 	Passing = routes.Transit
-	// Space identifies the memory of one process, or one object of shared memory.
-	Space = image.Space
-	// SpaceKind says which of the two a Space is.
-	SpaceKind = image.SpaceKind
 	// Connection is a TCP connection as its workload sees it.
 	Connection = routes.Connection
 	// TunnelReport is what a host says of its part in the networks.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -20,7 +20,7 @@ import (
 type fakePoints struct {
 	taking map[string]*fakeTaking       // by workload
 	kept   map[string][]workerapi.Point // by workload, the newest first
-	keys   map[string]atrest.Secret     // by directory
+	keys   map[string]keyring.Secret    // by directory
 
 	released bool // it has given its services back to their managers
 	full     bool
@@ -30,7 +30,7 @@ type fakePoints struct {
 }
 
 // opens refuses to restore from a point without its key.
-func (p fakePoints) opens(dir string, key atrest.Secret) error {
+func (p fakePoints) opens(dir string, key keyring.Secret) error {
 	if !bytes.Equal(key, p.keys[dir]) && p.keys[dir] != nil {
 		return errs.New(errs.Refused, "the key of %s has not come", dir)
 	}
@@ -104,7 +104,7 @@ func (h *fakeWorker) send(p workerapi.Point, to workerapi.PointHost, order worke
 		return err
 	}
 	p.Dir = fmt.Sprintf("/points/%s/%d", p.Workload, p.Time.UnixNano())
-	if len(order.Key) != atrest.SecretSize {
+	if len(order.Key) != keyring.SecretSize {
 		h.world.t.Errorf("%s sends points of %s that are not encrypted", h.name, p.Workload)
 	}
 	other.points.keys[p.Dir] = order.Key

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"drover/coordinator/internal/fleet"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/lease"
@@ -59,7 +59,7 @@ func (w *world) host(name string) *fakeWorker {
 		sessions: map[migration.ID]*fakeSession{}, trees: map[string]*fakeTree{}, copyFor: 200 * time.Millisecond, restoreFor: 30 * time.Millisecond,
 		turn: make(chan struct{}, 1), spent: map[string]migration.Epoch{}, files: map[string]bool{}, output: map[string]int{},
 		promises: lease.NewLedger(map[string]lease.Grant{}, time.Now()),
-		points:   fakePoints{taking: map[string]*fakeTaking{}, kept: map[string][]workerapi.Point{}, keys: map[string]atrest.Secret{}},
+		points:   fakePoints{taking: map[string]*fakeTaking{}, kept: map[string][]workerapi.Point{}, keys: map[string]keyring.Secret{}},
 	}
 	w.hosts[name] = h
 	return h
@@ -346,7 +346,7 @@ func (h *fakeWorker) Checkpoint(_ context.Context, name, dir string, final migra
 }
 
 // Restore has its turn after another one, as on a real host, and refuses to make a second tree.
-func (h *fakeWorker) Restore(ctx context.Context, name, dir string, _ migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error) {
+func (h *fakeWorker) Restore(ctx context.Context, name, dir string, _ migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error) {
 	h.turn <- struct{}{}
 	defer func() { <-h.turn }()
 	time.Sleep(h.readFor) //nolint:forbidigo // reading the images takes time, in a bubble

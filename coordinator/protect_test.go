@@ -11,7 +11,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/retention"
@@ -238,7 +238,7 @@ func TestTheKeyOfPointsIsInNoAnswer(t *testing.T) {
 		}
 		moved := c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
 		w, err := c.leader().node.Workload("redis")
-		if err != nil || len(w.PointsKey) != atrest.SecretSize {
+		if err != nil || len(w.PointsKey) != keyring.SecretSize {
 			t.Fatalf("the record has a key of %d bytes: %v", len(w.PointsKey), err)
 		}
 		key, err := json.Marshal(w.PointsKey)

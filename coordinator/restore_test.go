@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -15,12 +15,12 @@ import (
 
 func TestARestoredRecordLearnsTheKeysOfPointsThatAreUnderWay(t *testing.T) {
 	key := must(recoverykey.New())(t)
-	wrap := func(name string, keys atrest.Secret, every time.Duration) recoverykey.Wrapped {
+	wrap := func(name string, keys keyring.Secret, every time.Duration) recoverykey.Wrapped {
 		protection := must(json.Marshal(api.Protection{Every: every}))(t)
 		return must(key.Public().Wrap(recoverykey.Contents{Workload: name, Keys: keys, Protection: protection}))(t)
 	}
-	old, first := atrest.NewSecret(), atrest.NewSecret()
-	rotated := atrest.NewSecret().With(old)
+	old, first := keyring.NewSecret(), keyring.NewSecret()
+	rotated := keyring.NewSecret().With(old)
 	found := unwrap(&key, map[string]workerapi.Survey{
 		"former": {
 			Workloads: []workload.Status{{Name: "db", Epoch: 1}},
@@ -35,7 +35,7 @@ func TestARestoredRecordLearnsTheKeysOfPointsThatAreUnderWay(t *testing.T) {
 			Taking:    map[string]recoverykey.Wrapped{"db": wrap("db", rotated, time.Second), "web": wrap("web", first, time.Second)},
 		},
 	})
-	for name, keys := range map[string]atrest.Secret{"db": rotated, "web": first} {
+	for name, keys := range map[string]keyring.Secret{"db": rotated, "web": first} {
 		if got := found[name]; !bytes.Equal(got.Keys, keys) || got.Protection.Every != time.Second {
 			t.Errorf("%s has %d keys and the protection %+v", name, got.Keys.Count(), got.Protection)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -30,7 +31,7 @@ func (h *fakeWorker) Remains(context.Context, string) (workerapi.Remains, error)
 	})
 }
 
-func (*fakeWorker) PointSpec(_ context.Context, name string, _ atrest.Secret) (workload.Spec, error) {
+func (*fakeWorker) PointSpec(_ context.Context, name string, _ keyring.Secret) (workload.Spec, error) {
 	return workload.Spec{Name: name}, nil
 }
 
@@ -194,12 +195,12 @@ func TestAPointWhoseKeyTheRecordLacksIsAnErrorUntilTheKeyIsLearnt(t *testing.T) 
 		_, beta := c.protected()
 		c.keepRecoveryKeyApart()
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t) // so that no further point comes
-		encrypt := func(secret atrest.Secret) {
+		encrypt := func(secret keyring.Secret) {
 			c.world.mu.Lock()
 			defer c.world.mu.Unlock()
 			beta.points.kept["redis"][0].KeyID = must(atrest.NewKey(secret))(t).ID()
 		}
-		later := atrest.NewSecret()
+		later := keyring.NewSecret()
 		encrypt(later)
 		c.awaitHealth("error; " + reason.PointKeyMissing + " workload/redis")
 		must(c.any().TakeOver(t.Context(), "redis", api.TakeOverRequest{Keys: later}))(t)

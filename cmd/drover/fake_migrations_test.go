@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/engine/track"
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -198,8 +198,8 @@ func (f *fake) WatchMigration(ctx context.Context, id migration.ID, tell func(ap
 		path = []migration.Phase{migration.Aborted, migration.RolledBack}
 	default:
 		m.Progress.Rounds = []workerapi.Round{
-			{N: 1, PagesSent: 51200, WireBytes: 60e6, Took: 1500 * time.Millisecond, Track: track.RoundStats{Scanned: 51200, Emitted: 51200}},
-			{N: 2, Final: true, PagesSent: 12, WireBytes: 9000, Took: 40 * time.Millisecond, Track: track.RoundStats{Scanned: 51200, Emitted: 12}},
+			{N: 1, PagesSent: 51200, WireBytes: 60e6, Took: 1500 * time.Millisecond, Track: engine.RoundReport{Scanned: 51200, Emitted: 51200}},
+			{N: 2, Final: true, PagesSent: 12, WireBytes: 9000, Took: 40 * time.Millisecond, Track: engine.RoundReport{Scanned: 51200, Emitted: 12}},
 		}
 		m.Blackout = 213 * time.Millisecond
 		m.Downtime = api.NewDowntime(m.Options.Downtime, 180*time.Millisecond, m.Blackout)

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	workerapi "drover/worker/api"
 )
@@ -13,10 +13,10 @@ func TestTheKeysOfLaterOffsitePointsAreFoundWhateverTheirTimes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := atrest.NewSecret()
-	rotated, stranger := atrest.NewSecret().With(first), atrest.NewSecret()
+	first := keyring.NewSecret()
+	rotated, stranger := keyring.NewSecret().With(first), keyring.NewSecret()
 	var all []workerapi.OffsitePoint
-	for i, keys := range []atrest.Secret{first, stranger, rotated} {
+	for i, keys := range []keyring.Secret{first, stranger, rotated} {
 		wrapped, err := key.Public().Wrap(recoverykey.Contents{Workload: "db", Keys: keys})
 		if err != nil {
 			t.Fatal(err)

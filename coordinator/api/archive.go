@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	workerapi "drover/worker/api"
 )
 
@@ -15,7 +15,7 @@ type PointChoice struct {
 	From    string    `json:"from,omitempty"`    // only at this off-site target
 	// Keys are the point keys that the caller has decrypted with the recovery key. If they are empty, the workload must
 	// be in the record.
-	Keys atrest.Secret `json:"keys,omitempty"`
+	Keys keyring.Secret `json:"keys,omitempty"`
 }
 
 // Check validates the choice.

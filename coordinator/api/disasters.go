@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -80,8 +80,8 @@ type Unknown struct {
 type TakeOverRequest struct {
 	// Keys and Protection were decrypted from the restore points with the recovery key. They are optional if a host still
 	// has the workload's tree.
-	Keys       atrest.Secret `json:"keys,omitempty"`
-	Protection *Protection   `json:"protection,omitempty"`
+	Keys       keyring.Secret `json:"keys,omitempty"`
+	Protection *Protection    `json:"protection,omitempty"`
 	// Off are machines that are switched off: silent hosts, and hosts of the old cluster that have not joined.
 	Off []string `json:"off,omitempty"`
 	// Reason says how the caller knows that no machine outside the cluster runs the workload. Only a tree that is running

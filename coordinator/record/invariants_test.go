@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
 	"drover/internal/protocol"
@@ -79,7 +79,7 @@ func draw(r *rapid.T, b *book) Change {
 	case 14:
 		return DrillPut{Drill: api.Drill{ID: string(id), Results: []api.DrillResult{drilled(name)}}}
 	case 15:
-		return PointsKey{Name: name, Key: make(atrest.Secret, rapid.SampledFrom([]int{0, atrest.SecretSize}).Draw(r, "key"))}
+		return PointsKey{Name: name, Key: make(keyring.Secret, rapid.SampledFrom([]int{0, keyring.SecretSize}).Draw(r, "key"))}
 	case 7:
 		d := rapid.SampledFrom(api.Decisions).Draw(r, "decision")
 		return Resolve{Migration: id, From: phase, Epoch: epoch, Decision: d, Host: m.Host(d.About()), Reason: "r"}

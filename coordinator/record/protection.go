@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 )
@@ -65,8 +65,8 @@ func (p WorkloadProtect) set(s *State, c meta) error {
 // PointsKey sets the key that encrypts a workload's restore points. The key stays until the workload is removed,
 // because points outlive a protection.
 type PointsKey struct {
-	Name string        `json:"name"`
-	Key  atrest.Secret `json:"key"`
+	Name string         `json:"name"`
+	Key  keyring.Secret `json:"key"`
 }
 
 func (PointsKey) kind() Type        { return TypePointsKey }
@@ -77,7 +77,7 @@ func (k PointsKey) apply(s *State, _ meta) error {
 	switch {
 	case !ok:
 		return unknown("service", k.Name)
-	case len(k.Key) != atrest.SecretSize:
+	case len(k.Key) != keyring.SecretSize:
 		return errs.New(errs.Invalid, "a key of %d bytes", len(k.Key))
 	case w.PointsKey != nil:
 		return conflict("the restore points of %s have a key already", k.Name)

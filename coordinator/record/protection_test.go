@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
@@ -45,13 +45,13 @@ func TestAProtectionFollowsItsWorkloadAndGoesWithIt(t *testing.T) {
 }
 
 func TestTheKeyOfPointsStaysAsLongAsItsWorkload(t *testing.T) {
-	key := atrest.NewSecret()
+	key := keyring.NewSecret()
 	b := settled(t).do(Format{To: 2}, PointsKey{Name: "w", Key: key})
 	for what, c := range map[string]struct {
 		change PointsKey
 		want   errs.Kind
 	}{
-		"a second one":          {PointsKey{Name: "w", Key: atrest.NewSecret()}, errs.Conflict},
+		"a second one":          {PointsKey{Name: "w", Key: keyring.NewSecret()}, errs.Conflict},
 		"one that is none":      {PointsKey{Name: "w", Key: key[1:]}, errs.Invalid},
 		"for what there is not": {PointsKey{Name: "v", Key: key}, errs.NotFound},
 	} {

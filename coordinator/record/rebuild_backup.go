@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
@@ -34,7 +34,7 @@ func (r *rebuilder) unaccounted(off []string) error {
 
 // Unwrapped is the data that the recovery key has decrypted from a workload's restore points.
 type Unwrapped struct {
-	Keys       atrest.Secret
+	Keys       keyring.Secret
 	Protection *api.Protection
 }
 

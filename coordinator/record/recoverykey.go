@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 )
@@ -35,7 +35,7 @@ func (k RecoveryKeySet) apply(s *State, _ meta) error {
 // PointsKeysRotate gives workloads new keys for their next restore points. Each keeps its earlier keys for the points
 // that exist. A workload that has no key, or is gone, is skipped.
 type PointsKeysRotate struct {
-	Keys map[string]atrest.Secret `json:"keys"` // by workload
+	Keys map[string]keyring.Secret `json:"keys"` // by workload
 }
 
 func (PointsKeysRotate) kind() Type { return TypePointsKeysRotate }
@@ -52,10 +52,10 @@ func (r PointsKeysRotate) apply(s *State, _ meta) error {
 	for _, name := range slices.Sorted(maps.Keys(r.Keys)) {
 		w, key := s.Workloads[name], r.Keys[name]
 		switch {
-		case len(key) != atrest.SecretSize:
+		case len(key) != keyring.SecretSize:
 			return errs.New(errs.Invalid, "a key of %d bytes", len(key))
-		case w.PointsKey.Count() >= atrest.MaxKeys:
-			return errs.New(errs.Refused, "the restore points of %s have had %d keys, which is the limit", name, atrest.MaxKeys).
+		case w.PointsKey.Count() >= keyring.MaxKeys:
+			return errs.New(errs.Refused, "the restore points of %s have had %d keys, which is the limit", name, keyring.MaxKeys).
 				WithNext("name the other services")
 		case w.PointsKey != nil:
 			w.PointsKey = key.With(w.PointsKey)

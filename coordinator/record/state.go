@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/model/labels"
 	"drover/internal/model/lease"
@@ -136,9 +136,9 @@ type Workload struct {
 	Recovery   *api.Recovery   `json:"recovery,omitempty"`   // the last one, nil if there was none
 	// PointsKey encrypts its restore points. It is nil until the first point is ordered. The API never returns it.
 	// From format 5 on, it also has the keys from before each rotation.
-	PointsKey atrest.Secret `json:"points_key,omitempty"`
-	Labels    labels.Set    `json:"labels,omitempty"`
-	Group     string        `json:"group,omitempty"`
+	PointsKey keyring.Secret `json:"points_key,omitempty"`
+	Labels    labels.Set     `json:"labels,omitempty"`
+	Group     string         `json:"group,omitempty"`
 	// Lease is derived from the other fields; see leaseFor.
 	Lease *lease.Lease `json:"lease,omitempty"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.

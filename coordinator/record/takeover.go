@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -48,8 +48,8 @@ func (t WorkloadTakeOver) apply(s *State, _ meta) error {
 
 // PointsKeysLearn adds keys that were unwrapped from a workload's restore points.
 type PointsKeysLearn struct {
-	Name string        `json:"name"`
-	Keys atrest.Secret `json:"keys"`
+	Name string         `json:"name"`
+	Keys keyring.Secret `json:"keys"`
 }
 
 func (PointsKeysLearn) kind() Type        { return TypePointsKeysLearn }

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/linux/image"
 )
 
 func TestPagesComeFromAnEncryptedFile(t *testing.T) {
 	const n = 300
-	secret := atrest.NewSecret()
+	secret := keyring.NewSecret()
 	key, err := atrest.NewKey(secret)
 	must(t, err)
 	var m *FileMemory

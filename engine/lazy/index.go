@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/sealed"
 	"drover/internal/errs"
 )
@@ -114,7 +115,7 @@ func WriteIndex(f io.Writer, x Index) error {
 }
 
 // WriteKey writes the key of an encrypted page file. Call it before WriteIndex. An empty key writes nothing.
-func WriteKey(f io.Writer, key atrest.Secret) error {
+func WriteKey(f io.Writer, key keyring.Secret) error {
 	if len(key) == 0 {
 		return nil
 	}
@@ -124,7 +125,7 @@ func WriteKey(f io.Writer, key atrest.Secret) error {
 
 // readKey reads the output of WriteKey. It returns nil if there is no key.
 func readKey(r *bufio.Reader) (*atrest.Key, error) {
-	head, err := r.Peek(8 + atrest.SecretSize)
+	head, err := r.Peek(8 + keyring.SecretSize)
 	if len(head) < 8 || binary.NativeEndian.Uint64(head) != keyMagic {
 		return nil, nil //nolint:nilnil // the pages are plain
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"drover/engine"
 	"drover/internal/linux/image"
 )
 
@@ -37,27 +38,11 @@ type Exact interface {
 	Changed(ctx context.Context) (*Changes, error)
 }
 
-// RoundStats summarizes a round.
+// RoundStats summarizes a round, with the processes that it has found gone.
 type RoundStats struct {
-	Tracker   string        `json:"tracker"`            // its name; "hash" if it fell back to hashing every process
-	Scanned   uint64        `json:"scanned"`            // pages examined
-	Emitted   uint64        `json:"emitted"`            // pages emitted
-	Again     uint64        `json:"again,omitempty"`    // additional pages emitted a second time; see Exact
-	Coarse    uint64        `json:"coarse,omitempty"`   // additional pages that the kernel reported although they are as before
-	Shared    uint64        `json:"-"`                  // the scanned pages that are shared memory, which is always hashed
-	Processes int           `json:"processes"`          // of the tree, at the end of the round
-	Mappings  uint64        `json:"mappings,omitempty"` // in all processes; 0 if unknown
-	Took      time.Duration `json:"took_ns"`
-	// Stopped is the longest time that the tracker stopped a thread, or held up a process's page faults. Stops counts
-	// all such times, and AllStopped is their sum.
-	Stopped    time.Duration `json:"stopped_ns,omitempty"`
-	Stops      int           `json:"stops,omitempty"`
-	AllStopped time.Duration `json:"all_stopped_ns,omitempty"`
+	engine.RoundReport
 	// Gone lists the spaces of processes that exited since earlier rounds read them. Their pages are no longer needed.
-	Gone []image.Space `json:"-"`
-	// Fallback explains to a user which tracker failed, or which processes are hashed instead of watched. It is "" if
-	// neither happened.
-	Fallback string `json:"fallback,omitempty"`
+	Gone []image.Space
 }
 
 // stop counts a stop of the tree.

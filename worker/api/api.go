@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -314,13 +313,13 @@ type Forecast struct {
 
 // Round is the report of one finished round; Final marks the pass in the freeze.
 type Round struct {
-	N          int              `json:"n"`
-	Final      bool             `json:"final,omitempty"`
-	Track      track.RoundStats `json:"track"`
-	PagesSent  uint64           `json:"pages_sent"`
-	PagesFound uint64           `json:"pages_found,omitempty"` // found in the target's page cache
-	WireBytes  uint64           `json:"wire_bytes"`
-	Took       time.Duration    `json:"took_ns"`
+	N          int                `json:"n"`
+	Final      bool               `json:"final,omitempty"`
+	Track      engine.RoundReport `json:"track"`
+	PagesSent  uint64             `json:"pages_sent"`
+	PagesFound uint64             `json:"pages_found,omitempty"` // found in the target's page cache
+	WireBytes  uint64             `json:"wire_bytes"`
+	Took       time.Duration      `json:"took_ns"`
 }
 
 // Event is something that happened in a session.

@@ -5,15 +5,15 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
 // PointRef names a point, and has its key.
 type PointRef struct {
-	Target string        `json:"target,omitempty"` // "" for a point on the host that is asked
-	Dir    string        `json:"dir"`              // Point.Dir
-	Key    atrest.Secret `json:"key,omitempty"`
+	Target string         `json:"target,omitempty"` // "" for a point on the host that is asked
+	Dir    string         `json:"dir"`              // Point.Dir
+	Key    keyring.Secret `json:"key,omitempty"`
 }
 
 // FilesQuery asks for the files at a path, as the workload saw it.

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 )
@@ -32,7 +32,7 @@ type (
 		Dir   string               `json:"dir"`
 		Final migration.FinalState `json:"final_state,omitempty"`
 		Epoch migration.Epoch      `json:"epoch,omitempty"`
-		Key   atrest.Secret        `json:"key,omitempty"`
+		Key   keyring.Secret       `json:"key,omitempty"`
 	}
 	verdictCall struct {
 		Verdict migration.Verdict `json:"verdict,omitempty"`

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
@@ -52,7 +52,7 @@ type Calls interface {
 	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (CheckpointReport, error)
 	// Restore restores a workload from a checkpoint directory. No workload of that name may be alive here. key decrypts
 	// a restore point; checkpoints need none.
-	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error)
+	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error)
 
 	// Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits
 	// for an order in progress. If the order was carried out, nothing changes and the status has its epoch. Otherwise
@@ -156,7 +156,7 @@ type Calls interface {
 	// Remains returns what this host has of one workload. It changes nothing.
 	Remains(ctx context.Context, name string) (Remains, error)
 	// PointSpec returns the spec in the newest readable restore point of a workload.
-	PointSpec(ctx context.Context, name string, key atrest.Secret) (workload.Spec, error)
+	PointSpec(ctx context.Context, name string, key keyring.Secret) (workload.Spec, error)
 	// StoreBackup stores a piece of an encrypted backup of the record. It returns the backup's path.
 	StoreBackup(ctx context.Context, piece BackupPiece) (string, error)
 

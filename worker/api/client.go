@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
@@ -72,7 +72,7 @@ func (c client) Checkpoint(ctx context.Context, name, dir string, final migratio
 }
 
 func (c client) Restore(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (workload.Status, error) {
 	return callRestore(ctx, c.http, name, imageCall{dir, final, epoch, key})
 }
@@ -205,7 +205,7 @@ func (c client) Remains(ctx context.Context, name string) (Remains, error) {
 	return callRemains(ctx, c.http, name)
 }
 
-func (c client) PointSpec(ctx context.Context, name string, key atrest.Secret) (workload.Spec, error) {
+func (c client) PointSpec(ctx context.Context, name string, key keyring.Secret) (workload.Spec, error) {
 	return callPointSpec(ctx, c.http, name, keyCall{key})
 }
 

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/retention"
 )
 
@@ -28,5 +28,5 @@ type BackupPiece struct {
 }
 
 type keyCall struct {
-	Key atrest.Secret `json:"key,omitempty"`
+	Key keyring.Secret `json:"key,omitempty"`
 }

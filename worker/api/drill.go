@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
@@ -15,8 +15,8 @@ type DrillRequest struct {
 	Dir    string  `json:"dir"`              // Point.Dir
 	Probes []Probe `json:"probes,omitempty"` // none probes the TCP ports on which the copy listens
 	// Within is the time limit for all probes to pass; 0 is 30 s.
-	Within time.Duration `json:"within_ns,omitempty"`
-	Key    atrest.Secret `json:"key,omitempty"` // decrypts the point; see Protection
+	Within time.Duration  `json:"within_ns,omitempty"`
+	Key    keyring.Secret `json:"key,omitempty"` // decrypts the point; see Protection
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.

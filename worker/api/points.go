@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -21,7 +21,7 @@ type Protection struct {
 	// To are the hosts that keep the points. Each gets every point.
 	To []PointHost `json:"to"`
 	// Key encrypts the points on the disks of the hosts that keep them; without one they are plain.
-	Key atrest.Secret `json:"key,omitempty"`
+	Key keyring.Secret `json:"key,omitempty"`
 	// Offsite is where the hosts in To copy points.
 	Offsite *Offsite `json:"offsite,omitempty"`
 	// Wrapped holds the point keys, encrypted for RecoveryKey. It is stored with each point, so that the secret half of
@@ -59,7 +59,7 @@ type PointsMove struct {
 	To    PointHost       `json:"to"`    // its permit has the direction pki.MovedPoints
 	// Key is the key of the workload's points, or nil. A host that has been restarted needs it to complete its newest
 	// point.
-	Key *atrest.Secret `json:"key,omitempty"`
+	Key *keyring.Secret `json:"key,omitempty"`
 	// Copy leaves the points on this host too.
 	Copy bool `json:"copy,omitempty"`
 	// Only, with Copy, is the instant of the one point to send. Zero sends all.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -15,7 +15,7 @@ import (
 type FilesRequest struct {
 	Dir   string          `json:"dir"` // Point.Dir
 	Epoch migration.Epoch `json:"epoch"`
-	Key   atrest.Secret   `json:"key,omitempty"`
+	Key   keyring.Secret  `json:"key,omitempty"`
 }
 
 // Unrestorable marks a restore's error as a failure to restore the processes, which Calls.StartOnFiles would avoid. It

@@ -1,7 +1,7 @@
 package api
 
 import (
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 )
 
@@ -25,7 +25,7 @@ type MemberRestore struct {
 	Dir       string               `json:"dir"` // Point.Dir
 	Final     migration.FinalState `json:"final_state,omitempty"`
 	Epoch     migration.Epoch      `json:"epoch"`
-	Key       atrest.Secret        `json:"key,omitempty"`
+	Key       keyring.Secret       `json:"key,omitempty"`
 	FilesOnly bool                 `json:"files_only,omitempty"`
 }
 

@@ -1,12 +1,12 @@
 package api
 
 import (
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 )
 
 // VerifyRequest brings a host the key of a workload's points.
 type VerifyRequest struct {
-	Key atrest.Secret `json:"key,omitempty"`
+	Key keyring.Secret `json:"key,omitempty"`
 	// Later makes the call return at once. The host then verifies the points on its own schedule.
 	Later bool `json:"later,omitempty"`
 	// Renew is sent to the workload's owner. Instead of verifying, the owner takes the next point now.

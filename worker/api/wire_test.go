@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
@@ -54,7 +54,7 @@ func (r *recorder) Continue(_ context.Context, name string, e migration.Epoch) (
 func (r *recorder) Checkpoint(_ context.Context, name, dir string, f migration.FinalState) (api.CheckpointReport, error) {
 	return api.CheckpointReport{Dir: dir}, r.saw("Checkpoint", name, dir, f)
 }
-func (r *recorder) Restore(_ context.Context, name, dir string, f migration.FinalState, e migration.Epoch, key atrest.Secret) (workload.Status, error) {
+func (r *recorder) Restore(_ context.Context, name, dir string, f migration.FinalState, e migration.Epoch, key keyring.Secret) (workload.Status, error) {
 	return workload.Status{Name: name}, r.saw("Restore", name, dir, f, e, string(key))
 }
 func (r *recorder) Inspect(_ context.Context, name string) (api.Inventory, error) {
@@ -155,7 +155,7 @@ var calls = []struct {
 	{"Continue", func(ctx context.Context, w api.Worker) error { _, err := w.Continue(ctx, "redis-7", 4); return err }, []any{"redis-7", migration.Epoch(4)}},
 	{"Withdraw", func(ctx context.Context, w api.Worker) error { _, err := w.Withdraw(ctx, "redis-7", 4); return err }, []any{"redis-7", migration.Epoch(4)}},
 	{"Protect", func(ctx context.Context, w api.Worker) error {
-		return w.Protect(ctx, "redis-7", api.Protection{Epoch: 4, Keep: retention.Rule{{Count: 2, For: time.Hour}}, To: []api.PointHost{{Peer: api.Peer{Host: "beta"}}}, Key: atrest.Secret("its key")})
+		return w.Protect(ctx, "redis-7", api.Protection{Epoch: 4, Keep: retention.Rule{{Count: 2, For: time.Hour}}, To: []api.PointHost{{Peer: api.Peer{Host: "beta"}}}, Key: keyring.Secret("its key")})
 	}, []any{"redis-7", migration.Epoch(4), "2x1h", "beta", "its key"}},
 	{"Unprotect", func(ctx context.Context, w api.Worker) error { return w.Unprotect(ctx, "redis-7") }, []any{"redis-7"}},
 	{"Points", func(ctx context.Context, w api.Worker) error { _, err := w.Points(ctx, "redis-7"); return err }, []any{"redis-7"}},
@@ -164,7 +164,7 @@ var calls = []struct {
 		return err
 	}, []any{"redis-7", time.Minute, "tcp 6379"}},
 	{"Drill", func(ctx context.Context, w api.Worker) error {
-		_, err := w.Drill(ctx, "redis-7", api.DrillRequest{Dir: "/p/a", Probes: []api.Probe{{TCP: "6379"}}, Key: atrest.Secret("its key")})
+		_, err := w.Drill(ctx, "redis-7", api.DrillRequest{Dir: "/p/a", Probes: []api.Probe{{TCP: "6379"}}, Key: keyring.Secret("its key")})
 		return err
 	}, []any{"redis-7", "/p/a", "tcp 6379", "its key"}},
 	{"DropPoints", func(ctx context.Context, w api.Worker) error { return w.DropPoints(ctx, "redis-7") }, []any{"redis-7"}},
@@ -185,7 +185,7 @@ var calls = []struct {
 		return err
 	}, []any{"redis-7", "/srv/c", migration.Stopped}},
 	{"Restore", func(ctx context.Context, w api.Worker) error {
-		_, err := w.Restore(ctx, "redis-7", "/srv/c", migration.Running, 4, atrest.Secret("its key"))
+		_, err := w.Restore(ctx, "redis-7", "/srv/c", migration.Running, 4, keyring.Secret("its key"))
 		return err
 	}, []any{"redis-7", "/srv/c", migration.Running, migration.Epoch(4), "its key"}},
 	{"Inspect", func(ctx context.Context, w api.Worker) error { _, err := w.Inspect(ctx, "redis-7"); return err }, []any{"redis-7"}},

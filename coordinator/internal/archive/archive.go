@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/record"
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -110,7 +111,7 @@ func (a *Archive) reported(w record.Workload) []api.Point {
 
 // opened returns the points that a workload's keys decrypt. The other points belong to another workload of the same
 // name.
-func opened(all []workerapi.OffsitePoint, keys atrest.Secret) []workerapi.OffsitePoint {
+func opened(all []workerapi.OffsitePoint, keys keyring.Secret) []workerapi.OffsitePoint {
 	ring, _ := atrest.NewKey(keys) // invalid keys match no point
 	return slices.DeleteFunc(all, func(p workerapi.OffsitePoint) bool { return ring.For(p.Key) == nil })
 }

@@ -8,12 +8,13 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
 
 func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
-	secret := atrest.NewSecret()
+	secret := keyring.NewSecret()
 	key, _ := atrest.NewKey(secret)
 	day := func(n int) (at time.Time) {
 		if n > 0 {

@@ -11,7 +11,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	workerapi "drover/worker/api"
 )
@@ -45,14 +45,14 @@ func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, 
 	if len(names) == 0 {
 		names = slices.Collect(maps.Keys(now.Workloads))
 	}
-	keys := map[string]atrest.Secret{}
+	keys := map[string]keyring.Secret{}
 	for _, name := range names {
 		w, err := base.Find(now.Workloads, "service", name, "drover list")
 		if err != nil {
 			return nil, err
 		}
 		if w.PointsKey != nil {
-			keys[name] = atrest.NewSecret()
+			keys[name] = keyring.NewSecret()
 		}
 	}
 	if len(keys) == 0 {

@@ -13,7 +13,7 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/advice"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -417,12 +417,12 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 }
 
 // pointsKey returns the key that encrypts a workload's restore points, and creates it on first use.
-func (pr *Protector) pointsKey(ctx context.Context, name string) (atrest.Secret, error) {
+func (pr *Protector) pointsKey(ctx context.Context, name string) (keyring.Secret, error) {
 	w, err := pr.node.Workload(name)
 	if err != nil || w.PointsKey != nil {
 		return w.PointsKey, err
 	}
-	key := atrest.NewSecret()
+	key := keyring.NewSecret()
 	_, err = pr.node.Propose(ctx, pr.node.Self(), record.PointsKey{Name: name, Key: key})
 	return key, err
 }

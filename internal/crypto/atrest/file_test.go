@@ -15,13 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/testseed/property"
 )
 
 func newKey(t testing.TB) *Key {
 	t.Helper()
-	k, err := NewKey(NewSecret())
+	k, err := NewKey(keyring.NewSecret())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,10 +186,10 @@ func TestWhatTheKeyHasNotWrittenIsNotRead(t *testing.T) {
 }
 
 func TestASecretShowsItselfOnlyToJSON(t *testing.T) {
-	s := NewSecret()
+	s := keyring.NewSecret()
 	text := new(bytes.Buffer)
-	slog.New(slog.NewTextHandler(text, nil)).Info("it", "key", s, "in", struct{ Key Secret }{s})
-	fmt.Fprintf(text, "%v %+v %#v %s %x %q", s, struct{ Key Secret }{s}, struct{ Key Secret }{s}, s, s, s)
+	slog.New(slog.NewTextHandler(text, nil)).Info("it", "key", s, "in", struct{ Key keyring.Secret }{s})
+	fmt.Fprintf(text, "%v %+v %#v %s %x %q", s, struct{ Key keyring.Secret }{s}, struct{ Key keyring.Secret }{s}, s, s, s)
 	plain, err := json.Marshal([]byte(s))
 	if err != nil {
 		t.Fatal(err)

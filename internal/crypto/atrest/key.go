@@ -6,42 +6,21 @@ package atrest
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/rand"
 	"encoding/hex"
-	"log/slog"
+
+	"drover/internal/crypto/keyring"
 )
-
-// SecretSize is the length of one key in a Secret, in bytes.
-const SecretSize = 32
-
-// Secret is the material of a Key, and of the keys that it has replaced (ring.go). Only its JSON encoding reveals it.
-type Secret []byte
-
-// NewSecret returns a random secret.
-func NewSecret() Secret {
-	s := make(Secret, SecretSize)
-	rand.Read(s) // never fails
-	return s
-}
-
-func (Secret) String() string { return "(secret)" }
-
-// GoString implements fmt.GoStringer.
-func (s Secret) GoString() string { return s.String() }
-
-// LogValue implements slog.LogValuer.
-func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
 // Key encrypts files. A nil Key leaves them plain. It is safe for concurrent use.
 type Key struct {
 	id     string
-	secret Secret
+	secret keyring.Secret
 	aead   cipher.AEAD
 	rows   cipher.Block // for Sums
 }
 
 // NewKey returns the key of a secret, nil if there is no secret.
-func NewKey(s Secret) (*Key, error) {
+func NewKey(s keyring.Secret) (*Key, error) {
 	if len(s) == 0 {
 		return nil, nil //nolint:nilnil // it leaves files plain
 	}
@@ -74,9 +53,30 @@ func (k *Key) ID() string {
 }
 
 // Secret returns the material of this key alone, nil for a nil Key.
-func (k *Key) Secret() Secret {
+func (k *Key) Secret() keyring.Secret {
 	if k == nil {
 		return nil
 	}
 	return k.secret.Newest()
+}
+
+// For returns the key with that ID: k itself, or one that it has replaced. It returns nil if there is none.
+func (k *Key) For(id string) *Key {
+	if k == nil || k.id == id {
+		return k
+	}
+	for rest := k.secret[keyring.SecretSize:]; len(rest) > 0; rest = rest[keyring.SecretSize:] {
+		if older, err := NewKey(rest); err == nil && older.id == id {
+			return older
+		}
+	}
+	return nil
+}
+
+// Ring returns the material of k and of the keys that it has replaced, nil for a nil Key.
+func (k *Key) Ring() keyring.Secret {
+	if k == nil {
+		return nil
+	}
+	return k.secret
 }

@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/crypto/keyring"
 )
 
 // A row authenticates one block at one position. It does not say that the block belongs to this file, that it is the
@@ -77,7 +79,7 @@ func (all *Sums) Set(number int64, sum Sum) {
 }
 
 // derive returns a key for another purpose than encrypting blocks.
-func derive(s Secret, purpose string) []byte {
+func derive(s keyring.Secret, purpose string) []byte {
 	h := hmac.New(sha256.New, s.Newest())
 	h.Write([]byte("drover: " + purpose))
 	return h.Sum(nil)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
@@ -72,7 +72,7 @@ func TestNoErrorOrLogRevealsTheKey(t *testing.T) {
 }
 
 func TestOnlyTheRecoveryKeyOpensAWrappedKeyAndOnlyAnIntactOne(t *testing.T) {
-	k, other, secret := newKey(t), newKey(t), atrest.NewSecret()
+	k, other, secret := newKey(t), newKey(t), keyring.NewSecret()
 	w := wrap(t, k, Contents{Workload: "db", Keys: secret})
 	if c, err := k.Unwrap("db", w); err != nil || !bytes.Equal(c.Keys, secret) {
 		t.Fatal(err)
@@ -101,8 +101,8 @@ func TestUnwrapGathersWhatAnyKeyOfTheFileOpens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, b := atrest.NewSecret(), atrest.NewSecret()
-	c, err := both.Unwrap("db", wrap(t, lost, Contents{Workload: "db", Keys: atrest.NewSecret()}),
+	a, b := keyring.NewSecret(), keyring.NewSecret()
+	c, err := both.Unwrap("db", wrap(t, lost, Contents{Workload: "db", Keys: keyring.NewSecret()}),
 		wrap(t, now, Contents{Workload: "db", Keys: a, Protection: []byte("1")}), wrap(t, before, Contents{Workload: "db", Keys: b, Protection: []byte("2")}))
 	if err != nil || !bytes.Equal(c.Keys, a.With(b)) || string(c.Protection) != "1" {
 		t.Errorf("%d keys and protection %s: %v", c.Keys.Count(), c.Protection, err)
@@ -111,7 +111,7 @@ func TestUnwrapGathersWhatAnyKeyOfTheFileOpens(t *testing.T) {
 
 func TestTheLargestWrappedKeyIsWithinItsBound(t *testing.T) {
 	huge := []byte(`"` + strings.Repeat("x", MaxWrapped) + `"`)
-	if w := wrap(t, newKey(t), Contents{Workload: "db", Keys: make(atrest.Secret, atrest.MaxKeys*atrest.SecretSize), Protection: huge}); len(w) > MaxWrapped {
+	if w := wrap(t, newKey(t), Contents{Workload: "db", Keys: make(keyring.Secret, keyring.MaxKeys*keyring.SecretSize), Protection: huge}); len(w) > MaxWrapped {
 		t.Errorf("it has %d bytes", len(w))
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
@@ -21,8 +21,8 @@ type Wrapped []byte
 
 // Contents is what a cluster needs in order to use a workload's restore points after the coordinators' record is lost.
 type Contents struct {
-	Workload string        `json:"workload"`
-	Keys     atrest.Secret `json:"keys"`
+	Workload string         `json:"workload"`
+	Keys     keyring.Secret `json:"keys"`
 	// Protection holds the workload's settings for restore points, as the coordinators encode them. It is left out if
 	// it is too large.
 	Protection json.RawMessage `json:"protection,omitempty"`

@@ -2,10 +2,7 @@ package workload
 
 import (
 	"fmt"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Cause says why a tree has ended.
@@ -64,14 +61,20 @@ func (e *End) String() string {
 	return text
 }
 
+// linuxSignals has the names of the signals from 1 on. They are the host's, whatever system a client runs on.
+var linuxSignals = []string{
+	"HUP", "INT", "QUIT", "ILL", "TRAP", "ABRT", "BUS", "FPE", "KILL", "USR1", "SEGV", "USR2", "PIPE", "ALRM", "TERM", "STKFLT",
+	"CHLD", "CONT", "STOP", "TSTP", "TTIN", "TTOU", "URG", "XCPU", "XFSZ", "VTALRM", "PROF", "WINCH", "IO", "PWR", "SYS",
+}
+
 // OwnEnd returns the end of a tree that drover did not end, as far as its exit status tells. That status must be
 // known: an end without one is a crash.
 func OwnEnd(at time.Time, code, signal int) End {
 	switch {
 	case signal != 0:
 		name := fmt.Sprint(signal)
-		if known := unix.SignalName(syscall.Signal(signal)); known != "" {
-			name = known[len("SIG"):]
+		if signal > 0 && signal <= len(linuxSignals) {
+			name = linuxSignals[signal-1]
 		}
 		return End{Cause: Crashed, At: at, Detail: "signal " + name}
 	case code != 0:

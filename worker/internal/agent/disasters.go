@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
@@ -59,7 +59,7 @@ func (a *Agent) Remains(ctx context.Context, name string) (out workerapi.Remains
 }
 
 // PointSpec implements workerapi.Calls.
-func (a *Agent) PointSpec(ctx context.Context, name string, key atrest.Secret) (workload.Spec, error) {
+func (a *Agent) PointSpec(ctx context.Context, name string, key keyring.Secret) (workload.Spec, error) {
 	var first error
 	for _, p := range a.kept.Points(name) {
 		spec, err := a.specOf(ctx, p, key)
@@ -74,7 +74,7 @@ func (a *Agent) PointSpec(ctx context.Context, name string, key atrest.Secret) (
 	return workload.Spec{}, first
 }
 
-func (a *Agent) specOf(ctx context.Context, p workerapi.Point, key atrest.Secret) (workload.Spec, error) {
+func (a *Agent) specOf(ctx context.Context, p workerapi.Point, key keyring.Secret) (workload.Spec, error) {
 	at, release, err := a.kept.Use(p.Dir, key)
 	if err != nil {
 		return workload.Spec{}, err

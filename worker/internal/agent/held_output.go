@@ -3,7 +3,7 @@ package agent
 import (
 	"errors"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 )
 
@@ -12,7 +12,7 @@ var errNotNewest = errors.New("it is no longer the newest")
 
 // withPoint is like points.Store.With, but path may also be the Resume path of a workerapi.Point, in which case f's
 // argument resume is true. It returns the directory under which the point was listed.
-func (a *Agent) withPoint(name, path string, key atrest.Secret, f func(at string, resume bool) error) (dir string, release func(), err error) {
+func (a *Agent) withPoint(name, path string, key keyring.Secret, f func(at string, resume bool) error) (dir string, release func(), err error) {
 	for range 3 { // the store may exchange its two copies between Resolve and With
 		dir, resume, err := a.kept.Resolve(name, path)
 		if err != nil {

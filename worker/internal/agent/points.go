@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -104,7 +104,7 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 
 // MovePoints implements workerapi.Worker.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
-	key := *cmp.Or(m.Key, new(atrest.Secret))
+	key := *cmp.Or(m.Key, new(keyring.Secret))
 	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
 }
 
@@ -119,7 +119,7 @@ func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 
 // Restore implements workerapi.Worker. It keeps the restore point unchanged while it is in use.
 func (a *Agent) Restore(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (st workload.Status, err error) {
 	dir, release, err := a.withPoint(name, dir, key, func(at string, resume bool) (err error) {
 		if key != nil { // it is a restore point

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -62,7 +62,7 @@ type workloadCalls interface {
 	Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
 	Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error
 	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error)
-	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error)
+	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error)
 	Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
 	Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (workerapi.ProbeReport, error)
 	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
@@ -82,6 +82,6 @@ type outputHolder interface {
 	HoldOutput(ctx context.Context, name string, hold bool) error
 	HoldsOutput(name string) bool
 	Resume(
-		ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+		ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 	) (workload.Status, error)
 }

@@ -69,7 +69,7 @@ func (c *precopy) round(ctx context.Context) error {
 		c.s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = c.memory.tracker.Name() })
 	}
 	c.rounds = append(c.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: c.s.progress().Limit, Paced: paced, Closing: c.priority.current == pace.Closing, Files: files, Round: workerapi.Round{
-		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
+		N: n, Track: stats.RoundReport, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &c.rounds[len(c.rounds)-1]
 	last.Load, last.Trip, last.Scanning, last.Shape = load, cost.Trip, scanning, shape
@@ -158,7 +158,7 @@ func (c *precopy) catchUp(ctx context.Context) error {
 			break // the freeze sends what is still queued, or finds the stream broken
 		}
 		c.caughtUp = append(c.caughtUp, workerapi.Round{
-			Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
+			Track: stats.RoundReport, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 		})
 	}
 	return ctx.Err()

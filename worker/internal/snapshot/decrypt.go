@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/worker/internal/files"
 	"drover/worker/internal/snapshot/points"
@@ -15,7 +15,7 @@ import (
 // decrypt decrypts an encrypted restore point's images into a detached tmpfs, which images then returns and Close
 // frees. Files and memory are decrypted as they are read; it checks the seal, so that they are right or fail then. It
 // does nothing for a plain checkpoint.
-func (d *Dir) decrypt(ctx context.Context, secret atrest.Secret) (err error) {
+func (d *Dir) decrypt(ctx context.Context, secret keyring.Secret) (err error) {
 	defer func() {
 		if err != nil {
 			err = errs.New(errs.KindOf(err), "open the restore point in %s: %w", d.Path(), err).WithNext("%s", errs.NextOf(err))

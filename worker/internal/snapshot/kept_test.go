@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/linux/image"
 	"drover/internal/linux/sysv"
@@ -123,11 +124,11 @@ func TestTheOlderAndOffsitePointsOfEveryReleaseOpenWhole(t *testing.T) {
 }
 
 // keyOf returns the key of a workload's points in the record of the release that a test runs for.
-func keyOf(t *testing.T, name string) atrest.Secret {
+func keyOf(t *testing.T, name string) keyring.Secret {
 	t.Helper()
 	type keys struct {
 		Workloads map[string]struct {
-			Key atrest.Secret `json:"points_key"`
+			Key keyring.Secret `json:"points_key"`
 		}
 	}
 	return kept.JSON[keys](t, kept.Beside(t, "coordinator"), "record.json").Workloads[name].Key
@@ -156,7 +157,7 @@ func TestTheRestorePointsOfEveryReleaseOpenWhole(t *testing.T) {
 	for _, archive := range []string{"points", "plain-points"} {
 		t.Run(archive, func(t *testing.T) {
 			kept.Each(t, archive, func(t *testing.T, dir string) {
-				var secret atrest.Secret
+				var secret keyring.Secret
 				if archive == "points" {
 					secret = keyOf(t, "guarded")
 				}
@@ -181,7 +182,7 @@ func TestTheRestorePointsOfEveryReleaseOpenWhole(t *testing.T) {
 }
 
 // memoryOfPoint opens a point as a recovery does, checks its volume's note, and returns the pages that CRIU would get.
-func memoryOfPoint(t *testing.T, s *points.Store, p workerapi.Point, secret atrest.Secret, note string) (pages []byte) {
+func memoryOfPoint(t *testing.T, s *points.Store, p workerapi.Point, secret keyring.Secret, note string) (pages []byte) {
 	t.Helper()
 	at, release, err := s.Use(p.Dir, secret)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/owned"
@@ -191,7 +191,7 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 
 // Open opens a checkpoint, reads its manifest and compares every file with it. A restore point may need the secret by
 // which it is encrypted. The caller closes the directory.
-func Open(ctx context.Context, path string, secret atrest.Secret) (*Dir, Manifest, error) {
+func Open(ctx context.Context, path string, secret keyring.Secret) (*Dir, Manifest, error) {
 	dir, err := openDir(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

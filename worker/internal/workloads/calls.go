@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -225,12 +225,12 @@ func (h *Host) BetweenPoints(ctx context.Context, name string) (done func(), err
 }
 
 // Restore calls [restores.Restorer.Restore].
-func (h *Host) Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error) {
+func (h *Host) Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error) {
 	return h.restorer.Restore(ctx, name, dir, final, epoch, key)
 }
 
 // Resume calls [restores.Restorer.Resume].
-func (h *Host) Resume(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error) {
+func (h *Host) Resume(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error) {
 	return h.restorer.Resume(ctx, name, dir, final, epoch, key)
 }
 

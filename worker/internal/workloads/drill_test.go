@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
@@ -37,7 +37,7 @@ func TestADrillTouchesNothing(t *testing.T) {
 		Volumes: []workload.Volume{{Host: "/srv/www", Inside: "/www"}},
 	}})
 	alpha.until("test -e /srv/www/ready")
-	key := atrest.NewSecret()
+	key := keyring.NewSecret()
 	point := alpha.do(step{Do: "points", Name: "www", Epoch: 1, Dir: "/root/points", Count: 1, Grace: time.Second, Key: key}).Point
 	alpha.sh("echo changed > /srv/www/greeting")
 	living := snapshotOf(t, bed)

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -49,7 +49,7 @@ type step struct {
 	Fails     string               `json:"fails,omitempty"`
 
 	Drill workerapi.DrillRequest `json:"drill,omitzero"`
-	Key   atrest.Secret          `json:"key,omitempty"` // of restore points
+	Key   keyring.Secret         `json:"key,omitempty"` // of restore points
 	Probe workerapi.ProbeRequest `json:"probe,omitzero"`
 }
 

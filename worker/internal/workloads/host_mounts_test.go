@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -74,7 +74,7 @@ func TestTreesAreTakenBackWithTheFileSystemsOfTheirHost(t *testing.T) {
 	}})
 	alpha.until("test -S /run/binder.sock -a -e /srv/disk/notes")
 	alpha.until("nsenter -t $(pgrep -f '^python3 -c') -m test -s /tmp/own")
-	key := atrest.NewSecret()
+	key := keyring.NewSecret()
 	point := alpha.do(step{Do: "points", Name: "binder", Epoch: 1, Dir: "/root/points", Count: 1, Grace: time.Second, Key: key}).Point
 	alpha.do(step{Do: "checkpoint", Name: "binder", Dir: "/root/checkpoint"})
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/workload"
 )
 
@@ -47,13 +47,13 @@ open("/data/said", "w").write("all is there" if same else "something is lost")
 time.sleep(1000)`, word},
 	}})
 	alpha.until("test -e /srv/vault/ready")
-	key := atrest.NewSecret()
+	key := keyring.NewSecret()
 	point := alpha.do(step{Do: "points", Name: "vault", Epoch: 1, Dir: "/root/points", Count: 3, Grace: 300 * time.Millisecond, Key: key}).Point
 	if found := alpha.sh("python3 -c '" + findWord + "' " + word + " /root/points"); found != "" {
 		t.Errorf("it can be read in %s", found)
 	}
 	alpha.do(step{Do: "stop", Name: "vault", Signal: 9})
-	for why, wrong := range map[string]atrest.Secret{"no key came": nil, "another key": atrest.NewSecret()} {
+	for why, wrong := range map[string]keyring.Secret{"no key came": nil, "another key": keyring.NewSecret()} {
 		if o := alpha.try(step{Do: "restore", Name: "vault", Dir: point.Dir, Epoch: 1, Key: wrong}); o.Kind != "refused" || !strings.Contains(o.Error, why) || o.Next == "" {
 			t.Errorf("%s: %+v", why, o)
 		}

@@ -16,7 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/track"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -128,7 +128,7 @@ func (h *Host) takePoints(ctx context.Context, s step) (all []workload.Points, n
 }
 
 // whole has a store put a point together, and returns it with the directory that it is in.
-func whole(store *points.Store, p workerapi.Point, key atrest.Secret) (workerapi.Point, error) {
+func whole(store *points.Store, p workerapi.Point, key keyring.Secret) (workerapi.Point, error) {
 	dir, release, err := store.Use(p.Dir, key)
 	if err != nil {
 		return p, err

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 )
 
 // TestAnEncryptedCopyIsReadBack keeps an encrypted copy up to date, and after each pass makes a plain one of it.
 func TestAnEncryptedCopyIsReadBack(t *testing.T) {
-	key, err := atrest.NewKey(atrest.NewSecret())
+	key, err := atrest.NewKey(keyring.NewSecret())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 )
 
 // listedPair is a directory, and an encrypted copy that has an Inventory.
 func listedPair(t *testing.T) *pair {
-	key, err := atrest.NewKey(atrest.NewSecret())
+	key, err := atrest.NewKey(keyring.NewSecret())
 	if err != nil {
 		t.Fatal(err)
 	}

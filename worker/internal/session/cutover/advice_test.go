@@ -19,7 +19,7 @@ func TestWritesAreBlamedOnlyIfWritingLessWouldHelp(t *testing.T) {
 		"many idle processes":      {track.RoundStats{Processes: 100}, false},
 		"many processes that work": {track.RoundStats{Emitted: 40_000, Processes: 100}, false},
 	} {
-		round := Round{Since: time.Second, Round: workerapi.Round{N: 2, Track: c.found, Took: time.Second}}
+		round := Round{Since: time.Second, Round: workerapi.Round{N: 2, Track: c.found.RoundReport, Took: time.Second}}
 		made := []Round{round, round}
 		p := Predict(made, 50_000, Watched)
 		s, _ := State{}.Next(limits, made, p)

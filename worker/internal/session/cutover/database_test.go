@@ -28,7 +28,7 @@ func databaseRounds() (all []Round) {
 	} {
 		stats := track.RoundStats{Emitted: r.emitted, Shared: 265_000, Processes: 15, Mappings: 2736}
 		round := Round{
-			Round: workerapi.Round{N: i + 1, Track: stats, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: ms(r.took)},
+			Round: workerapi.Round{N: i + 1, Track: stats.RoundReport, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: ms(r.took)},
 			Paced: ms(r.paced), Scanning: ms(r.scanning),
 			Files: Files{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.scan), Paced: ms(r.filesPaced)},
 		}

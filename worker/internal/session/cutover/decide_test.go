@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/track"
+	"drover/engine"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
@@ -24,7 +24,7 @@ func rounds(found ...uint64) []Round {
 func round(n int, found uint64, since time.Duration, throttle int, pages uint64) Round {
 	wire := found * 4096
 	took := max(time.Duration(float64(wire)/100e6*float64(time.Second)), 50*time.Millisecond)
-	r := workerapi.Round{N: n, Track: track.RoundStats{Emitted: found, Scanned: pages}, PagesSent: found, WireBytes: wire, Took: took}
+	r := workerapi.Round{N: n, Track: engine.RoundReport{Emitted: found, Scanned: pages}, PagesSent: found, WireBytes: wire, Took: took}
 	return Round{Round: r, Since: since, Throttle: throttle}
 }
 

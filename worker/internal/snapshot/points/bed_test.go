@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/linux/image"
 	"drover/internal/model/retention"
@@ -86,7 +86,7 @@ type bed struct {
 	fail   error
 	taken  int
 	begun  int // takers
-	key    atrest.Secret
+	key    keyring.Secret
 	volume string // the model's
 	about  string
 	// serving are the stores' ends of connections.
@@ -94,7 +94,7 @@ type bed struct {
 }
 
 func newBed(t *testing.T, hosts ...string) *bed {
-	b := &bed{t: t, stores: map[string]*Store{}, key: atrest.NewSecret()}
+	b := &bed{t: t, stores: map[string]*Store{}, key: keyring.NewSecret()}
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	for _, h := range hosts {
 		b.open(h, filepath.Join(t.TempDir(), h), log)

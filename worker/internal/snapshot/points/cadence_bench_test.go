@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/linux/image"
 	workerapi "drover/worker/api"
@@ -92,7 +92,7 @@ func BenchmarkCadence(b *testing.B) {
 		},
 	})
 	defer g.Close()
-	order := workerapi.Protection{Epoch: 1, Every: time.Second, Key: atrest.NewSecret(), To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
+	order := workerapi.Protection{Epoch: 1, Every: time.Second, Key: keyring.NewSecret(), To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
 	if err := g.Protect("db", order); err != nil {
 		b.Fatal(err)
 	}

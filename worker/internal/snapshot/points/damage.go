@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/durable"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
@@ -178,7 +179,7 @@ func (f *follower) promote(n int) error {
 // With calls f with the directory of the point that Points listed at dir, as Use returns it. If f meets damage, it is
 // called once more on this host's other copy, if there is one. Damage that remains is noted, and returned as
 // workerapi.Damaged. Unless there is an error, the caller calls release.
-func (s *Store) With(dir string, secret atrest.Secret, f func(at string) error) (release func(), err error) {
+func (s *Store) With(dir string, secret keyring.Secret, f func(at string) error) (release func(), err error) {
 	for again := true; ; again = false {
 		at, release, err := s.Use(dir, secret)
 		if err == nil {
@@ -202,7 +203,7 @@ func (s *Store) With(dir string, secret atrest.Secret, f func(at string) error) 
 
 // met handles damage in the directory at, which Use returned for dir. It returns where the same point can be tried
 // again, or "".
-func (s *Store) met(dir, at string, secret atrest.Secret, what string, repair bool) string {
+func (s *Store) met(dir, at string, secret keyring.Secret, what string, repair bool) string {
 	k := s.keeperOf(dir)
 	if k != nil && isOlder(dir) {
 		k.notebook.markDamaged(filepath.Base(dir), what)
@@ -264,7 +265,7 @@ func (k *kept) pointIn(dir string) (p workerapi.Point, listed bool) {
 }
 
 // holdsListed fails if the directory at, which Use returned for dir, has another point than the store believes.
-func (s *Store) holdsListed(dir, at string, secret atrest.Secret) error {
+func (s *Store) holdsListed(dir, at string, secret keyring.Secret) error {
 	k := s.keeperOf(dir)
 	if k == nil {
 		return nil

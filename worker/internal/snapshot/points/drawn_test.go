@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )
@@ -48,7 +48,7 @@ func richBed(t *testing.T, hosts ...string) *bed {
 }
 
 // restored reads the point in a directory as a restore does, and returns a digest of all that it got.
-func restored(t *testing.T, dir string, secret atrest.Secret) (string, error) {
+func restored(t *testing.T, dir string, secret keyring.Secret) (string, error) {
 	ctx, out := context.Background(), t.TempDir()
 	defer os.RemoveAll(out)
 	key, err := KeyFor(dir, secret)
@@ -91,7 +91,7 @@ func restored(t *testing.T, dir string, secret atrest.Secret) (string, error) {
 }
 
 // restore restores the newest point of a store.
-func restore(t *testing.T, s *Store, secret atrest.Secret) (sum string, err error) {
+func restore(t *testing.T, s *Store, secret keyring.Secret) (sum string, err error) {
 	release, err := s.With(s.Points("db")[0].Dir, secret, func(at string) (err error) {
 		sum, err = restored(t, at, secret)
 		return err

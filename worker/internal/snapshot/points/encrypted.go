@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/linux/owned"
 )
@@ -30,7 +31,7 @@ func keyOf(dir string) string {
 
 // KeyFor returns the key for a checkpoint's files, or nil if they are not encrypted. Only restore points can be. secret
 // comes from the restore order.
-func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
+func KeyFor(dir string, secret keyring.Secret) (*atrest.Key, error) {
 	id := keyOf(dir)
 	if id == "" {
 		return nil, nil //nolint:nilnil // the files are plain

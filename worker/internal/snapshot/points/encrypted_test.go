@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
@@ -102,7 +103,7 @@ func TestTheDiskOfAPointHostSaysNothingOfTheTree(t *testing.T) {
 func TestAPlainPointIsFollowedByAnEncryptedOne(t *testing.T) {
 	b := newBed(t, "beta")
 	key := b.key
-	for i, now := range []atrest.Secret{nil, key, nil} { // the owner may be of an earlier release again
+	for i, now := range []keyring.Secret{nil, key, nil} { // the owner may be of an earlier release again
 		b.key = now
 		b.protect(100*time.Millisecond, nil, "beta")
 		b.next()
@@ -126,7 +127,7 @@ func TestAnEncryptedPointOpensOnlyByItsKey(t *testing.T) {
 	b.unprotect()
 	b.settle("beta")
 	dir := b.store("beta").Points("db")[0].Dir
-	for says, secret := range map[string]atrest.Secret{"no key came": nil, "by another key": atrest.NewSecret()} {
+	for says, secret := range map[string]keyring.Secret{"no key came": nil, "by another key": keyring.NewSecret()} {
 		if _, err := KeyFor(dir, secret); errs.KindOf(err) != errs.Refused || !strings.Contains(err.Error(), says) || errs.NextOf(err) == "" {
 			t.Errorf("it says %v", err)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
@@ -27,7 +27,7 @@ func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
 		},
 	})
 	defer guard.Close()
-	order := workerapi.Protection{Every: time.Hour, Key: atrest.NewSecret(), To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
+	order := workerapi.Protection{Every: time.Hour, Key: keyring.NewSecret(), To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
 	if err := guard.Protect("db", order); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/linux/image"
 )
 
@@ -19,7 +20,7 @@ func TestOnlyTheChangedPagesOfImagesAreSent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, secret := range []atrest.Secret{nil, bytes.Repeat([]byte{7}, 32)} {
+	for _, secret := range []keyring.Secret{nil, bytes.Repeat([]byte{7}, 32)} {
 		key, err := atrest.NewKey(secret)
 		must(err)
 		var s ImageSender

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -25,9 +25,9 @@ type MoveConfig struct {
 	Host  string          // this one
 	Epoch migration.Epoch // of the permit
 	To    workerapi.PointHost
-	Key   atrest.Secret // the workload's
-	Copy  bool          // the points stay here too
-	Only  time.Time     // with Copy, the instant of the one point to send; zero for all
+	Key   keyring.Secret // the workload's
+	Copy  bool           // the points stay here too
+	Only  time.Time      // with Copy, the instant of the one point to send; zero for all
 	// Dial opens a channel to the other host.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 }

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
 	"drover/internal/model/safety"
@@ -177,7 +178,7 @@ func TestOffsiteDamageIsReportedAndRepaired(t *testing.T) {
 // testdata/repository-1 is what the first release with off-site points has written. It must never be made again.
 func TestTheFirstFormatOfRepositoriesIsRead(t *testing.T) {
 	b, target := newBed(t, "delta"), t.TempDir()
-	b.key = make(atrest.Secret, atrest.SecretSize)
+	b.key = make(keyring.Secret, keyring.SecretSize)
 	if err := os.CopyFS(target, os.DirFS("testdata/repository-1")); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
@@ -222,7 +223,7 @@ func (h *history) prune(ctx context.Context, how repository.Pruning) {
 }
 
 // open implements Store.Use for an older point. It unpacks a packed one into a temporary directory.
-func (h *history) open(dir string, secret atrest.Secret) (at string, release func(), err error) {
+func (h *history) open(dir string, secret keyring.Secret) (at string, release func(), err error) {
 	done, err := h.pin(dir)
 	if _, packed := packedIn(dir); err != nil || !packed {
 		return dir, done, err
@@ -243,7 +244,7 @@ func (h *history) open(dir string, secret atrest.Secret) (at string, release fun
 }
 
 // unpack writes the packed point of a directory into an empty one, as a whole point that is not flushed.
-func (h *history) unpack(ctx context.Context, dir, to string, secret atrest.Secret) error {
+func (h *history) unpack(ctx context.Context, dir, to string, secret keyring.Secret) error {
 	key, err := KeyFor(dir, secret)
 	if err != nil {
 		return err
@@ -312,7 +313,7 @@ func (s *Store) Content(ctx context.Context, name string, of workerapi.PointRef)
 	return from, release, nil
 }
 
-func (k *kept) content(ctx context.Context, dir string, secret atrest.Secret) (repository.Source, error) {
+func (k *kept) content(ctx context.Context, dir string, secret keyring.Secret) (repository.Source, error) {
 	key, err := KeyFor(dir, secret)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
@@ -179,7 +180,7 @@ func sealedKey(dir string, p workerapi.Point, ring *atrest.Key) (*atrest.Key, er
 }
 
 // checkIdentity fails if a directory that should have the sealed point p has another one. Without the key it cannot tell.
-func checkIdentity(dir string, p workerapi.Point, secret atrest.Secret) error {
+func checkIdentity(dir string, p workerapi.Point, secret keyring.Secret) error {
 	ring, err := atrest.NewKey(secret)
 	if !p.Sealed || err != nil {
 		return err

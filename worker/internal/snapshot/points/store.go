@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/retention"
 	"drover/internal/model/workload"
@@ -292,7 +293,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 // Use locks the point that Points listed at dir against changes until release is called, and returns its actual
 // directory. It fails if the point is gone, and returns a directory outside the store unchanged. secret is the
 // workload's key, needed if changes must be replayed first.
-func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func(), err error) {
+func (s *Store) Use(dir string, secret keyring.Secret) (at string, release func(), err error) {
 	if filepath.Dir(filepath.Dir(dir)) != filepath.Clean(s.dir) {
 		return dir, func() {}, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -21,7 +22,7 @@ import (
 
 // Verify reads all points of a workload now, at full speed, and repairs what this host alone can. Points then lists the
 // findings. It returns the damage that was repaired.
-func (s *Store) Verify(ctx context.Context, name string, secret atrest.Secret) (repaired []string, err error) {
+func (s *Store) Verify(ctx context.Context, name string, secret keyring.Secret) (repaired []string, err error) {
 	if err := s.Unlock(name, secret); err != nil {
 		return nil, err
 	}

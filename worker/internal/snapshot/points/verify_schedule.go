@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/internal/wallclock"
@@ -127,14 +128,14 @@ func (v *verifier) doubt(k *kept, dir string) {
 }
 
 // Unlock gives the store a workload's key, with which it can verify the points. The key stays in memory only.
-func (s *Store) Unlock(name string, secret atrest.Secret) error {
+func (s *Store) Unlock(name string, secret keyring.Secret) error {
 	s.mu.Lock()
 	k := s.all[name]
 	if k == nil {
 		s.mu.Unlock()
 		return nil
 	}
-	if all := secret.With(k.key.Ring()); all.Count() <= atrest.MaxKeys && len(secret)%atrest.SecretSize == 0 {
+	if all := secret.With(k.key.Ring()); all.Count() <= keyring.MaxKeys && len(secret)%keyring.SecretSize == 0 {
 		secret = all
 	}
 	key, err := atrest.NewKey(secret)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
@@ -135,7 +135,7 @@ func TestARestartedHostAsksForTheKeyAndRemembersDamage(t *testing.T) {
 	s := b.restart("beta", zeroTable)
 	s.KeepVerifying(200*time.Millisecond, 0.5)
 	b.until("it is overdue", func() bool { return s.Summary()[0].Overdue })
-	if _, err := s.Verify(t.Context(), "db", atrest.NewSecret()); err == nil || !s.Summary()[0].NeedsKey || s.Summary()[0].Damaged > 0 {
+	if _, err := s.Verify(t.Context(), "db", keyring.NewSecret()); err == nil || !s.Summary()[0].NeedsKey || s.Summary()[0].Damaged > 0 {
 		t.Errorf("with a foreign key it says %v, and %+v", err, s.Summary())
 	}
 	if err := s.Unlock("db", b.key); err != nil {

@@ -12,8 +12,8 @@ import (
 	"net"
 	"time"
 
-	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/blocksum"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -39,7 +39,7 @@ type offer struct {
 	// that they have.
 	With []string `json:"with,omitempty"`
 	// Key encrypts the point where it is kept.
-	Key atrest.Secret `json:"key,omitempty"`
+	Key keyring.Secret `json:"key,omitempty"`
 	// Wrapped is stored with the point.
 	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
 	// Packed offers, with Moved, the source's repository instead of that one point.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
@@ -70,7 +70,7 @@ func TestAfterARotationNewPointsNeedTheNewKeyAndOlderOnesStayReadable(t *testing
 	keep := retention.Rule{{For: time.Hour}}
 	b.protect(100*time.Millisecond, keep, "beta")
 	b.until("two points", func() bool { return len(s.Points("db")) >= 2 })
-	b.key = atrest.NewSecret().With(old)
+	b.key = keyring.NewSecret().With(old)
 	b.protectWrapped(recovery, keep)
 	b.next()
 	b.next()

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot/objects"
 )
@@ -76,7 +77,7 @@ const forgedPack = "0123456789abcdef01234567"
 
 func newForged(f *testing.F) forged {
 	var g forged
-	g.ring, _ = atrest.NewKey(make(atrest.Secret, atrest.SecretSize))
+	g.ring, _ = atrest.NewKey(make(keyring.Secret, keyring.SecretSize))
 	g.key, _ = deriveKey(g.ring)
 	g.header = fmt.Appendf(nil, `{"format":1,"name":"1","key":%q,"size":8192,"packs":[%q]}`, g.key.id, forgedPack)
 	w := &packer{pack: &pack{id: forgedPack}, key: g.key}

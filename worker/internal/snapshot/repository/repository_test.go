@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot/objects"
 )
@@ -57,7 +58,7 @@ func (f *flaky) Delete(ctx context.Context, name string) error {
 }
 
 func newBed(t *testing.T, blocks int) *bed {
-	key, err := atrest.NewKey(atrest.NewSecret())
+	key, err := atrest.NewKey(keyring.NewSecret())
 	b := &bed{t: t, key: key, dir: t.TempDir(), large: make([]byte, blocks*blockSize), rand: rand.NewChaCha8([32]byte{}), sums: map[string]string{}}
 	b.must(err)
 	b.store = &flaky{Dir: objects.Dir{Top: t.TempDir()}}

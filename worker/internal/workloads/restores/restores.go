@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -47,14 +47,14 @@ type Restorer struct {
 // Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
 // aside.
 func (rs *Restorer) Restore(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (workload.Status, error) {
 	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error { return m.IsOf(name, "checkpoint "+dir) })
 }
 
 // RestoreAs is Restore with a hook, as, that checks or changes the manifest.
 func (rs *Restorer) RestoreAs(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret, as func(*snapshot.Manifest) error,
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret, as func(*snapshot.Manifest) error,
 ) (workload.Status, error) {
 	final, err := final.Resolve(migration.OpRestore)
 	if err != nil {
@@ -188,7 +188,7 @@ func withDisplaced(err error, aside string) error {
 // Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
 // that its clients have received nothing newer than the restore point.
 func (rs *Restorer) Resume(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (workload.Status, error) {
 	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error {
 		m.Options.ClosedTCP = false
