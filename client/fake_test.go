@@ -18,6 +18,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 // fakeCluster is two scripted coordinators behind real links. Its configuration names only the first.
@@ -56,7 +57,7 @@ func startCluster() *fakeCluster {
 }
 
 func (f *fakeCluster) serve(l net.Listener, id *pki.Identity, operator ssh.PublicKey) (stop func()) {
-	server := link.NewServer(id, link.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
+	server := linkserver.NewServer(id, linkserver.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
 		return pki.Principal{Role: pki.RoleOperator, Name: "me", Level: pki.LevelAdmin}, pki.SameKey(k, operator)
 	}})
 	calls := server.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })

@@ -29,6 +29,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
 )
@@ -197,7 +198,7 @@ func (c *cluster) addHost(name string) *fakeWorker {
 // connect serves h over the network and sends its heartbeats to the first coordinator that takes them, until the test ends.
 func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string) {
 	c.t.Helper()
-	links := link.NewServer(id, link.Options{Log: c.log})
+	links := linkserver.NewServer(id, linkserver.Options{Log: c.log})
 	calls := workerapi.NewHandler(h.served())
 	server := &http.Server{ConnContext: link.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == workerapi.DirectionsPath {
@@ -223,7 +224,7 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 	work.Go(func() { links.Serve(ctx, l) })
 	work.Go(func() { server.Serve(inbound) })
 	pool := link.NewPool(id, link.WithDial(c.net.From(h.name)))
-	certs := &link.Renewal{Own: id, Pool: pool, Server: links, Log: c.log, Ask: func(ctx context.Context, id *pki.Identity) (*pki.Identity, error) {
+	certs := &linkserver.Renewal{Own: id, Pool: pool, Server: links, Log: c.log, Ask: func(ctx context.Context, id *pki.Identity) (*pki.Identity, error) {
 		reply, err := api.NewClient(pool.HTTP(coordinators[0], pki.RoleCoordinator)).Renew(ctx, pki.Format(id.Signer.PublicKey()))
 		if err != nil {
 			return nil, err
@@ -234,7 +235,7 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 	h.stop = sync.OnceFunc(func() { cancel(); server.Close(); pool.Close(); work.Wait() })
 }
 
-func (h *fakeWorker) beat(ctx context.Context, certs *link.Renewal, coordinators []string) {
+func (h *fakeWorker) beat(ctx context.Context, certs *linkserver.Renewal, coordinators []string) {
 	for ctx.Err() == nil {
 		h.world.mu.Lock()
 		hb := api.Heartbeat{Facts: h.facts(), Workloads: h.statuses()}
@@ -272,7 +273,7 @@ func (h *fakeWorker) ofCopy(hb api.Heartbeat) api.Heartbeat {
 }
 
 // say sends a heartbeat to the first coordinator that takes it.
-func (h *fakeWorker) say(ctx context.Context, certs *link.Renewal, coordinators []string, hb api.Heartbeat) {
+func (h *fakeWorker) say(ctx context.Context, certs *linkserver.Renewal, coordinators []string, hb api.Heartbeat) {
 	for _, a := range coordinators {
 		once, cancel := context.WithTimeout(ctx, 2*time.Second)
 		reply, err := api.NewClient(certs.Pool.HTTP(a, pki.RoleCoordinator)).Heartbeat(once, hb)

@@ -24,6 +24,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/testwait"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 var update = flag.Bool("update", false, "rewrite what is generated: golden files and the documents")
@@ -63,7 +64,7 @@ func serve(env *testscript.Env, f api.Coordinator) error {
 	if err != nil {
 		return err
 	}
-	server := link.NewServer(identity, link.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
+	server := linkserver.NewServer(identity, linkserver.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
 		return pki.Principal{Role: pki.RoleOperator, Name: "me", Level: pki.LevelAdmin}, pki.SameKey(k, key.PublicKey())
 	}})
 	calls := server.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })

@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/transfer/link/internal/channel"
 )
 
 // DialFunc opens the connection that SSH runs on. Tests use in-memory connections.
@@ -27,7 +28,7 @@ const handshakeTimeout = 10 * time.Second
 // client is one authenticated connection to a host.
 type client struct {
 	conn  ssh.Conn
-	under *watched
+	under *channel.Watched
 	peer  pki.Principal // the host that answered
 	ended chan struct{} // closed when the connection is lost or closed
 }
@@ -48,13 +49,13 @@ func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host
 		return nil, errs.New(errs.Unavailable, "reach %s at %s: %w", host, address, err)
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	under := watch(raw)
+	under := channel.Watch(raw)
 	var peer pki.Principal
 	var distrust error
-	var unsure string // see Options.Unsure
+	var unsure string // see linkserver.Options.Unsure
 	conn, channels, requests, err := ssh.NewClientConn(under, address, &ssh.ClientConfig{
-		Config:            algorithms(),
-		ClientVersion:     clientVersion,
+		Config:            channel.Algorithms(),
+		ClientVersion:     channel.Version,
 		User:              cred.user,
 		Auth:              cred.auth,
 		HostKeyAlgorithms: []string{ssh.CertAlgoED25519v01},
@@ -84,7 +85,7 @@ func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host
 		conn.Close()
 		close(c.ended)
 	}()
-	go keepAlive(conn, under, every, c.ended, func(time.Duration) {})
+	go channel.KeepAlive(conn, under, every, c.ended, func(time.Duration) {})
 	return c, nil
 }
 
@@ -136,9 +137,9 @@ func handshakeError(ctx context.Context, err, distrust error, host, address stri
 }
 
 // open opens a channel. If ctx ends first, a channel that opens later is closed.
-func (c *client) open(ctx context.Context, channelType string, done func()) (*Conn, error) {
+func (c *client) open(ctx context.Context, channelType string, done func()) (*channel.Conn, error) {
 	type opened struct {
-		conn *Conn
+		conn *channel.Conn
 		err  error
 	}
 	result := make(chan opened, 1)
@@ -149,7 +150,7 @@ func (c *client) open(ctx context.Context, channelType string, done func()) (*Co
 			result <- opened{err: err}
 			return
 		}
-		result <- opened{conn: newConn(ch, requests, c.under, nil, admission{peer: c.peer}, done)}
+		result <- opened{conn: channel.New(ch, requests, c.under, channel.Party{Peer: c.peer}, done)}
 	}()
 	select {
 	case r := <-result:
@@ -177,5 +178,5 @@ func openError(err error, peer pki.Principal, channelType string) error {
 	if refused.Reason == ssh.Prohibited {
 		kind = errs.Forbidden
 	}
-	return errs.New(kind, "%s refuses %s: %s", peer, channelType, quoteShort(refused.Message))
+	return errs.New(kind, "%s refuses %s: %s", peer, channelType, channel.QuoteShort(refused.Message))
 }

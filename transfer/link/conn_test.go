@@ -12,13 +12,14 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	"drover/transfer/transfertest"
 )
 
 // TestConnIsANetConn runs the Go project's own suite for net.Conn: deadlines, races, half-done reads and writes.
 func TestConnIsANetConn(t *testing.T) {
 	c := newCluster(t)
-	s, _ := c.serve(pki.Worker("beta"), link.Options{})
+	s, _ := c.serve(pki.Worker("beta"), linkserver.Options{})
 	l := s.Listener(link.ChannelAPI, all)
 	pool := c.as(pki.Worker("alpha"))
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
@@ -38,7 +39,7 @@ func BenchmarkThroughput(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := link.NewServer(c.identity(pki.Worker("beta")), link.Options{Log: slog.New(slog.DiscardHandler)})
+	s := linkserver.NewServer(c.identity(pki.Worker("beta")), linkserver.Options{Log: slog.New(slog.DiscardHandler)})
 	l := s.Listener(link.ChannelPages, all)
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
@@ -84,7 +85,7 @@ func processorTime(b *testing.B) int64 {
 
 func TestPageStreamOverSSH(t *testing.T) {
 	c := newCluster(t)
-	s, _ := c.serve(pki.Worker("beta"), link.Options{})
+	s, _ := c.serve(pki.Worker("beta"), linkserver.Options{})
 	l := s.Listener(link.ChannelPages, all)
 	pool := c.as(pki.Worker("alpha"))
 	transfertest.Stream(t, func() (source, target io.ReadWriteCloser, err error) {

@@ -5,6 +5,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/transfer/link/internal/channel"
 )
 
 // Credentials define how a client authenticates itself and which hosts it trusts.
@@ -63,7 +64,7 @@ func AsSource(id *pki.Identity, permit *ssh.Certificate) Credentials {
 // AsJoiner authenticates with a token's secret, after the host has proved that it belongs to the token's cluster.
 func AsJoiner(t pki.Token) Credentials {
 	return Credentials{
-		user:    joinUser,
+		user:    channel.JoinUser,
 		auth:    []ssh.AuthMethod{ssh.Password(t.Secret)},
 		trusted: func(key ssh.PublicKey) bool { return ssh.FingerprintSHA256(key) == t.Fingerprint },
 	}

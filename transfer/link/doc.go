@@ -4,9 +4,9 @@
 //
 // The package does not know the protocols on the channels. Each Listener supplies its own authorization rule, and the
 // caller supplies the net.Listener for Serve. Unauthenticated connections learn nothing and are limited in number. They
-// are closed after Options.HandshakeTimeout, or earlier to make room for a new one.
+// are closed after linkserver.Options.HandshakeTimeout, or earlier to make room for a new one.
 //
-// Start with Server (server.go, auth.go) and Pool (pool.go, credentials.go). Both return a Conn.
+// Start with Pool (pool.go, credentials.go). Package linkserver has the other end, which a client program does not need.
 //
 // Apart from the coordinators' API, which goes by roles, the daemons grant access by channel type:
 //

@@ -15,6 +15,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 const (
@@ -36,7 +37,7 @@ func TestTenThousandConnectionsDoNotStopATransfer(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := tcp.Addr().String()
-	beta := link.NewServer(c.identity(pki.Worker("beta")), link.Options{Transfers: true, Log: slog.New(slog.DiscardHandler)})
+	beta := linkserver.NewServer(c.identity(pki.Worker("beta")), linkserver.Options{Transfers: true, Log: slog.New(slog.DiscardHandler)})
 	go echo(beta.Listener(link.ChannelPages, all))
 	go echo(beta.Listener(link.ChannelAPI, all))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -5,8 +5,6 @@ import (
 	"net"
 	"net/http"
 	"time"
-
-	"drover/internal/crypto/pki"
 )
 
 // HTTP returns a client that sends every request to host over ChannelAPI, regardless of the URL's host. Calls with the
@@ -32,33 +30,4 @@ func (p *Pool) HTTP(address, host string) *http.Client {
 	}
 	p.clients[at] = c
 	return c
-}
-
-type peerKey struct{}
-
-// ConnContext stores the peer in the context for PeerFrom. Use it as http.Server.ConnContext.
-func ConnContext(ctx context.Context, c net.Conn) context.Context {
-	if peer, ok := PeerOf(c); ok {
-		return context.WithValue(WithPeer(ctx, peer), connKey{}, c)
-	}
-	return ctx
-}
-
-type connKey struct{}
-
-// StillAdmitted reports whether the request's peer is still accepted, according to Options.Removed.
-func StillAdmitted(ctx context.Context) bool {
-	c, ok := ctx.Value(connKey{}).(*Conn)
-	return !ok || c.server == nil || !c.server.removed(c.who)
-}
-
-// WithPeer returns a context that names peer as the caller.
-func WithPeer(ctx context.Context, peer pki.Principal) context.Context {
-	return context.WithValue(ctx, peerKey{}, peer)
-}
-
-// PeerFrom returns the caller stored in ctx.
-func PeerFrom(ctx context.Context) (pki.Principal, bool) {
-	peer, ok := ctx.Value(peerKey{}).(pki.Principal)
-	return peer, ok
 }

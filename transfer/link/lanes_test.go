@@ -15,6 +15,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/transfer"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	"drover/transfer/transfertest"
 )
 
@@ -34,7 +35,7 @@ func newRoad(t *testing.T, delay time.Duration) *road {
 	c := newCluster(t)
 	c.net.Delay(delay)
 	c.net.Room(8 << 20) // like grown TCP buffers, so that SSH's window is the limit
-	s, _ := c.serve(pki.Worker("beta"), link.Options{})
+	s, _ := c.serve(pki.Worker("beta"), linkserver.Options{})
 	pages := s.Listener(link.ChannelPages, all)
 	r := &road{target: &transfertest.Memory{}, done: make(chan error, 1)}
 	stream := transfer.NewReceiver(r.target)

@@ -17,12 +17,13 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 func TestAnExpiredCertificateEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		go echo(s.Listener(link.ChannelAPI, all))
 		id := c.identity(pki.Worker("alpha"))
 		var err error
@@ -49,7 +50,7 @@ func TestAnExpiredCertificateEndsItsConnection(t *testing.T) {
 func TestADeadPeerIsNoticedWithinSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		l := s.Listener(link.ChannelAPI, all)
 		pool := c.as(pki.Worker("alpha"))
 		near, err := pool.Open(t.Context(), "beta:1", "worker:beta", link.ChannelAPI)
@@ -84,7 +85,7 @@ func TestACallerIsNotFailedByAnAttemptFromBeforeTheHostCameBack(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
-			s, stop := c.serve(pki.Worker("beta"), link.Options{})
+			s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 			go echo(s.Listener(link.ChannelAPI, all))
 			var up atomic.Bool
 			dial := c.net.From("client")
@@ -114,7 +115,7 @@ func echoOne(c net.Conn) { io.Copy(c, c) }
 func TestConnectionsAreSharedAndRemadeAndClosedWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		go echo(s.Listener(link.ChannelAPI, all))
 		dials := 0
 		dial := c.net.From("client")
@@ -165,7 +166,7 @@ func TestARemovedPeersConnectionsAreClosed(t *testing.T) {
 		c := newCluster(t)
 		var removed atomic.Value // a principal
 		removed.Store(pki.Principal{})
-		s, stop := c.serve(pki.Worker("beta"), link.Options{Removed: func(p pki.Principal, _ ssh.PublicKey) bool { return p == removed.Load() }})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{Removed: func(p pki.Principal, _ ssh.PublicKey) bool { return p == removed.Load() }})
 		go echo(s.Listener(link.ChannelAPI, all))
 		var conns []net.Conn
 		for _, name := range []string{"alpha", "gamma"} {
@@ -190,7 +191,7 @@ func TestAKeyWithAnotherRoleIsNotRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		var level atomic.Value // "" for a key that is not known
-		s, stop := c.serve(pki.Coordinator("c1"), link.Options{
+		s, stop := c.serve(pki.Coordinator("c1"), linkserver.Options{
 			Keys: func(ssh.PublicKey) (pki.Principal, bool) {
 				p := pki.Principal{Role: pki.RoleOperator, Name: "kube"}
 				p.Level, _ = level.Load().(string)
@@ -219,7 +220,7 @@ func TestAKeyWithAnotherRoleIsNotRefused(t *testing.T) {
 func TestAConnectionOfItsOwnEndsWithItsChannel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		l := s.Listener(link.ChannelPages, all)
 		pool := c.as(pki.Worker("alpha"))
 		conn, err := pool.OpenApart(t.Context(), link.AsDaemon(c.identity(pki.Worker("alpha"))), "beta:1", "worker:beta", link.ChannelPages)

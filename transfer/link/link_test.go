@@ -19,6 +19,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	"drover/transfer/transfertest"
 )
 
@@ -48,14 +49,14 @@ func (c *cluster) identity(p pki.Principal) *pki.Identity {
 }
 
 // serve runs a server for p at "name:1" until the test or stop ends it.
-func (c *cluster) serve(p pki.Principal, o link.Options) (s *link.Server, stop func()) {
+func (c *cluster) serve(p pki.Principal, o linkserver.Options) (s *linkserver.Server, stop func()) {
 	c.t.Helper()
 	l, err := c.net.Listen(p.Name + ":1")
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	o.Log = slog.New(slog.DiscardHandler)
-	s = link.NewServer(c.identity(p), o)
+	s = linkserver.NewServer(c.identity(p), o)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -108,7 +109,7 @@ func exchange(t testing.TB, c net.Conn, text string) {
 func TestAWorkerReachesAnotherAndEachKnowsWhoItIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		l := s.Listener(link.ChannelPages, func(p pki.Principal) bool { return p == pki.Worker("alpha") })
 		pool := c.as(pki.Worker("alpha"))
 		conn, err := pool.Open(t.Context(), "beta:1", "worker:beta", link.ChannelPages)
@@ -142,7 +143,7 @@ func TestWhoIsLetIn(t *testing.T) {
 			t.Fatal(err)
 		}
 		removed := pki.Worker("gone")
-		s, stop := c.serve(pki.Coordinator("c1"), link.Options{
+		s, stop := c.serve(pki.Coordinator("c1"), linkserver.Options{
 			Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
 				return pki.Principal{Role: pki.RoleOperator, Name: "alice", Level: pki.LevelAdmin}, pki.SameKey(k, alice.PublicKey())
 			},
@@ -221,7 +222,7 @@ func TestATokenHolderShowsItsSecretToItsOwnClusterOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := newCluster(t), newCluster(t)
 		var seen []string
-		_, stop := theirs.serve(pki.Coordinator("c1"), link.Options{Token: func(secret string) (pki.Principal, bool) {
+		_, stop := theirs.serve(pki.Coordinator("c1"), linkserver.Options{Token: func(secret string) (pki.Principal, bool) {
 			seen = append(seen, secret)
 			return pki.Principal{}, false
 		}})
@@ -244,7 +245,7 @@ func TestATokenHolderShowsItsSecretToItsOwnClusterOnly(t *testing.T) {
 func TestSilentStrangersDoNotKeepOthersOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{MaxHandshakes: 8})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{MaxHandshakes: 8})
 		go echo(s.Listener(link.ChannelAPI, all))
 		var strangers []net.Conn
 		for range 50 {
@@ -289,7 +290,7 @@ func TestSilentStrangersDoNotKeepOthersOut(t *testing.T) {
 func TestHTTPRunsOverAChannelAndKnowsItsPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Worker("beta"), link.Options{})
+		s, stop := c.serve(pki.Worker("beta"), linkserver.Options{})
 		h := &http.Server{ConnContext: link.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			p, _ := link.PeerFrom(r.Context())
 			fmt.Fprintf(w, "hello %s", p)

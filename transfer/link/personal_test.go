@@ -16,6 +16,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 // agentWith starts an SSH agent that holds these keys.
@@ -103,7 +104,7 @@ func TestPeoplesKeysAreFoundAsSSHFindsThem(t *testing.T) {
 			t.Setenv("SSH_AUTH_SOCK", "")
 			identity := c.set(t, home)
 			cl := newCluster(t)
-			s, _ := cl.serve(pki.Coordinator("c1"), link.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
+			s, _ := cl.serve(pki.Coordinator("c1"), linkserver.Options{Keys: func(k ssh.PublicKey) (pki.Principal, bool) {
 				return pki.Principal{Role: pki.RoleOperator, Name: "alice", Level: pki.LevelViewer}, string(k.Marshal()) == string(signer.PublicKey().Marshal())
 			}})
 			go echo(s.Listener(link.ChannelAPI, all))

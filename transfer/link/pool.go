@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/transfer/link/internal/channel"
 )
 
 // idleAfter is how long a Pool keeps a connection without channels.
@@ -60,7 +61,7 @@ func NewPool(id *pki.Identity, options ...Option) *Pool { return NewPoolFor(AsDa
 
 // NewPoolFor returns a pool that authenticates with cred.
 func NewPoolFor(cred Credentials, options ...Option) *Pool {
-	p := &Pool{cred: cred, dial: DialTCP, every: DefaultKeepAlive, places: map[place]*pooled{}, clients: map[place]*http.Client{}}
+	p := &Pool{cred: cred, dial: DialTCP, every: channel.DefaultKeepAlive, places: map[place]*pooled{}, clients: map[place]*http.Client{}}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	for _, o := range options {
 		o(p)

@@ -13,12 +13,13 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 // renewing runs a renewal of an identity until the test's bubble ends it.
-func (c *cluster) renewing(ctx context.Context, all *sync.WaitGroup, id *pki.Identity, pool *link.Pool, s *link.Server, fails func() error) (r *link.Renewal, saved *int) {
+func (c *cluster) renewing(ctx context.Context, all *sync.WaitGroup, id *pki.Identity, pool *link.Pool, s *linkserver.Server, fails func() error) (r *linkserver.Renewal, saved *int) {
 	saved = new(int)
-	r = &link.Renewal{
+	r = &linkserver.Renewal{
 		Own:  id,
 		Pool: pool, Server: s, Log: slog.New(slog.DiscardHandler),
 		Save: func(*pki.Identity) error { *saved++; return nil },
@@ -54,7 +55,7 @@ func TestCertificatesAreRenewedBeforeTheyRunOut(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
-		s := link.NewServer(ids["beta"], link.Options{Log: slog.New(slog.DiscardHandler)})
+		s := linkserver.NewServer(ids["beta"], linkserver.Options{Log: slog.New(slog.DiscardHandler)})
 		go echo(s.Listener(link.ChannelAPI, all))
 		work.Go(func() { s.Serve(ctx, l) })
 		own, pool := c.pool(link.AsDaemon(ids["beta"])), c.pool(link.AsDaemon(ids["alpha"]))
@@ -134,7 +135,7 @@ func TestAFullDiskDoesNotLetCertificatesExpire(t *testing.T) {
 		id := c.identity(pki.Worker("alpha"))
 		var hasRoom atomic.Bool
 		var saved atomic.Pointer[pki.Identity]
-		r := &link.Renewal{
+		r := &linkserver.Renewal{
 			Own: id, Pool: c.pool(link.AsDaemon(id)), Log: slog.New(slog.DiscardHandler),
 			Ask: func(_ context.Context, id *pki.Identity) (*pki.Identity, error) { return c.authority.Renew(id) },
 			Save: func(id *pki.Identity) error {

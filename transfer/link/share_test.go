@@ -9,12 +9,13 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 func TestOnePeerCannotTakeWhatTheOthersNeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Coordinator("c1"), link.Options{MaxConns: 32, MaxChannels: 5})
+		s, stop := c.serve(pki.Coordinator("c1"), linkserver.Options{MaxConns: 32, MaxChannels: 5})
 		go echo(s.Listener(link.ChannelAPI, all))
 		open := func(who string) (net.Conn, *link.Pool, error) {
 			pool := c.as(pki.Worker(who))
@@ -61,7 +62,7 @@ func TestOnePeerCannotTakeWhatTheOthersNeed(t *testing.T) {
 func TestWorkersLeaveRoomForCoordinatorsAndCallsForRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		s, stop := c.serve(pki.Coordinator("c1"), link.Options{MaxConns: 1, MaxWorkers: 2, MaxChannels: 1})
+		s, stop := c.serve(pki.Coordinator("c1"), linkserver.Options{MaxConns: 1, MaxWorkers: 2, MaxChannels: 1})
 		defer stop()
 		go echo(s.Listener(link.ChannelAPI, all))
 		go echo(s.Listener(link.ChannelRaft, all))

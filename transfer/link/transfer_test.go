@@ -10,6 +10,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 )
 
 var sent = pki.Transfer{Migration: "m-1", Epoch: 3, Source: "alpha", Target: "beta", Direction: pki.Pages}
@@ -33,11 +34,11 @@ func TestATransfersCertificateOpensOneDoor(t *testing.T) {
 			copied.Trust = append(stranger.authority.Trust(), c.authority.Trust()...)
 			return &copied
 		}
-		beta, stopBeta := c.serve(pki.Worker("beta"), link.Options{Transfers: true})
+		beta, stopBeta := c.serve(pki.Worker("beta"), linkserver.Options{Transfers: true})
 		pages := beta.Listener(link.ChannelPages, func(p pki.Principal) bool { return p.Role == pki.RoleTransfer })
 		calls := beta.Listener(link.ChannelAPI, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 		go echo(calls)
-		c1, stopC1 := c.serve(pki.Coordinator("c1"), link.Options{})
+		c1, stopC1 := c.serve(pki.Coordinator("c1"), linkserver.Options{})
 		go echo(c1.Listener(link.ChannelAPI, all))
 		pool := c.as(pki.Worker("alpha"))
 		expired := link.AsSource(alpha, past)
@@ -95,7 +96,7 @@ func TestATransfersConnectionEndsWithItsCertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		beta, stop := c.serve(pki.Worker("beta"), link.Options{Transfers: true})
+		beta, stop := c.serve(pki.Worker("beta"), linkserver.Options{Transfers: true})
 		go echo(beta.Listener(link.ChannelPages, all))
 		pool := c.as(pki.Worker("alpha"))
 		conn, err := pool.OpenApart(t.Context(), link.AsSource(alpha, cert), "beta:1", "worker:beta", link.ChannelPages)

@@ -10,7 +10,7 @@ import (
 
 	"drover/coordinator/internal/base"
 	"drover/internal/crypto/pki"
-	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	workerapi "drover/worker/api"
 )
 
@@ -33,8 +33,8 @@ type Config struct {
 
 // Members is a coordinator's part in the cluster's membership.
 type Members struct {
-	Links *link.Server  // admits those whom the record knows
-	Certs *link.Renewal // this coordinator's own
+	Links *linkserver.Server  // admits those whom the record knows
+	Certs *linkserver.Renewal // this coordinator's own
 
 	cfg   Config
 	node  *base.Node
@@ -59,11 +59,11 @@ func New(n *base.Node, cfg Config) *Members {
 		cfg: cfg, node: n, replaced: make(chan struct{}, 1),
 		keys: keyring{save: cfg.SaveAuthorities, now: cfg.Authority, next: cfg.NextAuthority},
 	}
-	mb.Links = link.NewServer(cfg.Identity, link.Options{
+	mb.Links = linkserver.NewServer(cfg.Identity, linkserver.Options{
 		Keys: mb.holderOf, Token: mb.joinerOf, Removed: mb.removed, Unsure: mb.unsureOfPeers,
 		Log: n.Log, MaxWorkers: maxWorkerConns,
 	})
-	mb.Certs = &link.Renewal{Own: cfg.Identity, Ask: mb.renewOwn, Save: cfg.SaveIdentity, Pool: n.Pool, Server: mb.Links, Log: n.Log}
+	mb.Certs = &linkserver.Renewal{Own: cfg.Identity, Ask: mb.renewOwn, Save: cfg.SaveIdentity, Pool: n.Pool, Server: mb.Links, Log: n.Log}
 	return mb
 }
 

@@ -15,7 +15,7 @@ const (
 	// Skew is the tolerated clock difference between hosts. Certificates are backdated by this much.
 	Skew = 5 * time.Minute
 	// MemberLife is the lifetime of a coordinator's or worker's certificates. Daemons renew them when a third is left
-	// (link.Renewal). Credentials stolen from a removed machine therefore expire within a day.
+	// (linkserver.Renewal). Credentials stolen from a removed machine therefore expire within a day.
 	MemberLife = 24 * time.Hour
 	// MaxTTL limits the lifetime of any certificate, because there is no revocation list. A transfer certificate lasts
 	// until its migration's deadline, at most a week.

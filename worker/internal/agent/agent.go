@@ -18,6 +18,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/generation"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/backups"
 	"drover/worker/internal/doctor"
@@ -53,7 +54,7 @@ type Agent struct {
 	oldData      func() []workerapi.OldData // nil if Config.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool
-	certs        *link.Renewal
+	certs        *linkserver.Renewal
 	tracker      func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
 	directory    *uplink.Directory
 	coordinators *uplink.Coordinators
@@ -153,7 +154,7 @@ func (a *Agent) wire() {
 	a.pool = link.NewPool(a.cfg.Identity, a.dialing()...)
 	a.directory = uplink.NewDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)
-	a.certs = &link.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
+	a.certs = &linkserver.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
 		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
 		Dial: a.dial, Attached: a.attached, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,

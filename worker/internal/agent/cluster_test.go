@@ -23,6 +23,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
@@ -161,7 +162,7 @@ func (c *cluster) coordinateAt(address string) (stop func()) {
 	if c.record.trust != nil {
 		id.Trust = c.record.trust
 	}
-	server := link.NewServer(id, link.Options{Log: slog.New(slog.DiscardHandler), Keys: func(key ssh.PublicKey) (pki.Principal, bool) {
+	server := linkserver.NewServer(id, linkserver.Options{Log: slog.New(slog.DiscardHandler), Keys: func(key ssh.PublicKey) (pki.Principal, bool) {
 		return pki.Principal{Role: pki.RoleLapsed, Name: "alpha"}, pki.SameKey(key, c.record.lapsed)
 	}})
 	calls := server.Listener(link.ChannelAPI, func(p pki.Principal) bool { return p.Role == pki.RoleWorker || p.Role == pki.RoleLapsed })

@@ -13,12 +13,13 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
+	"drover/transfer/link/linkserver"
 	workerapi "drover/worker/api"
 )
 
 // serve answers coordinators' calls and other workers' channels, until ctx is done.
 func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
-	server := link.NewServer(a.cfg.Identity, link.Options{Transfers: true, Log: a.log})
+	server := linkserver.NewServer(a.cfg.Identity, linkserver.Options{Transfers: true, Log: a.log})
 	a.certs.Server = server
 	calls := server.Listener(link.ChannelAPI, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 	transfers := func(p pki.Principal) bool { return p.Role == pki.RoleTransfer }

@@ -1,14 +1,14 @@
-package link
+package linkserver
 
 import (
 	"fmt"
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 
 	"drover/internal/crypto/pki"
+	"drover/transfer/link/internal/channel"
 )
 
 // backlog is how many channels of one type may wait for Accept.
@@ -20,19 +20,19 @@ type listener struct {
 	kind   string
 	allow  func(pki.Principal) bool
 	room   chan struct{} // one token per queued or reserved channel
-	ready  chan *Conn
+	ready  chan *channel.Conn
 	closed chan struct{}
 	close  sync.Once
 }
 
 // Listener returns a net.Listener for one channel type. allow authorizes each channel and is called concurrently; a
-// refused peer gets an error. Accept returns a *Conn; see PeerOf and TransferOf.
+// refused peer gets an error. Accept returns a *channel.Conn; see PeerOf and TransferOf.
 //
 // Listener panics if the type already has a listener. Closing the listener unregisters the type.
 func (s *Server) Listener(channelType string, allow func(pki.Principal) bool) net.Listener {
 	l := &listener{
 		server: s, kind: channelType, allow: allow,
-		room: make(chan struct{}, backlog), ready: make(chan *Conn, backlog), closed: make(chan struct{}),
+		room: make(chan struct{}, backlog), ready: make(chan *channel.Conn, backlog), closed: make(chan struct{}),
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (l *listener) reserve() bool {
 func (l *listener) unreserve() { <-l.room }
 
 // deliver queues a channel for Accept. It never blocks, because the caller has called reserve.
-func (l *listener) deliver(c *Conn) {
+func (l *listener) deliver(c *channel.Conn) {
 	l.ready <- c
 	select {
 	case <-l.closed:
@@ -128,11 +128,3 @@ type addr string
 
 func (a addr) Network() string { return "ssh" }
 func (a addr) String() string  { return string(a) }
-
-// quoteShort truncates and quotes a peer's text for use in a message.
-func quoteShort(s string) string {
-	if len(s) > 40 {
-		s = s[:40] + "…"
-	}
-	return strconv.Quote(s)
-}

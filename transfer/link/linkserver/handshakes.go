@@ -1,4 +1,4 @@
-package link
+package linkserver
 
 import (
 	"container/list"

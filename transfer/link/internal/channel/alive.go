@@ -1,4 +1,4 @@
-package link
+package channel
 
 import (
 	"bufio"
@@ -21,8 +21,8 @@ const (
 // readAhead is the size of the read buffer. Without it, SSH reads 4 KiB and then the rest of each packet.
 const readAhead = 64 << 10
 
-// watched wraps the connection under SSH. It records when data last arrived and whether the connection has ended.
-type watched struct {
+// Watched wraps the connection under SSH. It records when data last arrived and whether the connection has ended.
+type Watched struct {
 	net.Conn
 	ahead *bufio.Reader // reads from below
 	began time.Time
@@ -30,17 +30,18 @@ type watched struct {
 	lost  atomic.Bool
 }
 
-func watch(c net.Conn) *watched {
-	w := &watched{Conn: c, began: time.Now()}
+// Watch wraps c.
+func Watch(c net.Conn) *Watched {
+	w := &Watched{Conn: c, began: time.Now()}
 	w.ahead = bufio.NewReaderSize(below{w}, readAhead)
 	return w
 }
 
 // Read reads through the buffer. SSH calls it from one goroutine at a time.
-func (w *watched) Read(b []byte) (int, error) { return w.ahead.Read(b) }
+func (w *Watched) Read(b []byte) (int, error) { return w.ahead.Read(b) }
 
 // below is the unbuffered reader of a watched connection.
-type below struct{ *watched }
+type below struct{ *Watched }
 
 func (w below) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
@@ -53,16 +54,17 @@ func (w below) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (w *watched) Close() error {
+// Close marks the connection as lost, and closes it.
+func (w *Watched) Close() error {
 	w.lost.Store(true)
 	return w.Conn.Close()
 }
 
-func (w *watched) silence() time.Duration { return time.Since(w.began) - time.Duration(w.heard.Load()) }
+func (w *Watched) silence() time.Duration { return time.Since(w.began) - time.Duration(w.heard.Load()) }
 
-// keepAlive sends keepalives and closes the connection if the peer is silent for too long. Any received data counts, so
+// KeepAlive sends keepalives and closes the connection if the peer is silent for too long. Any received data counts, so
 // a link saturated with pages is not mistaken for a dead one. It returns when done is closed.
-func keepAlive(conn ssh.Conn, w *watched, every time.Duration, done <-chan struct{}, dead func(silent time.Duration)) {
+func KeepAlive(conn ssh.Conn, w *Watched, every time.Duration, done <-chan struct{}, dead func(silent time.Duration)) {
 	beat := make(chan struct{}, 1)
 	defer close(beat)
 	go func() { // separate, because a write to a dead peer blocks

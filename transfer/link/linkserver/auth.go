@@ -1,4 +1,4 @@
-package link
+package linkserver
 
 import (
 	"log/slog"
@@ -8,10 +8,8 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/transfer/link/internal/channel"
 )
-
-// joinUser is the SSH user whose password is a token's secret.
-const joinUser = "join"
 
 // admission is the result of authenticating a client. It is stored in ssh.Permissions.ExtraData so that only the
 // successful attempt counts, whatever keys were offered before.
@@ -40,8 +38,8 @@ func (s *Server) sshConfig() (*ssh.ServerConfig, error) {
 		return nil, errs.New(errs.Invalid, "serve as %s: %w", me.Principal(), err)
 	}
 	config := &ssh.ServerConfig{
-		Config:            algorithms(),
-		ServerVersion:     serverVersion,
+		Config:            channel.Algorithms(),
+		ServerVersion:     channel.Version,
 		MaxAuthTries:      32, // an agent offers key after key
 		PublicKeyCallback: s.admitKey,
 		AuthLogCallback:   s.logAttempt,
@@ -95,7 +93,7 @@ func (s *Server) admitPlain(key ssh.PublicKey) (*ssh.Permissions, error) {
 }
 
 func (s *Server) admitToken(meta ssh.ConnMetadata, secret []byte) (*ssh.Permissions, error) {
-	if meta.User() == joinUser {
+	if meta.User() == channel.JoinUser {
 		if peer, ok := s.options.Token(string(secret)); ok && peer.Role == pki.RoleJoin && peer.Valid() == nil {
 			return admit(admission{peer: peer}), nil
 		}
@@ -123,5 +121,5 @@ func (s *Server) logAttempt(meta ssh.ConnMetadata, method string, err error) {
 		return
 	}
 	s.log.Warn("a peer was refused", slog.String("remote", meta.RemoteAddr().String()),
-		slog.String("user", quoteShort(meta.User())), slog.String("method", method), slog.Any("error", err))
+		slog.String("user", channel.QuoteShort(meta.User())), slog.String("method", method), slog.Any("error", err))
 }

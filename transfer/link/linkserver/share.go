@@ -1,10 +1,11 @@
-package link
+package linkserver
 
 import (
 	"fmt"
 	"sync/atomic"
 
 	"drover/internal/crypto/pki"
+	"drover/transfer/link"
 )
 
 // share counts one peer's connections and channels, so that it cannot starve the others.
@@ -29,7 +30,7 @@ const raftReserve = 16
 
 // channelLimit returns the limit that applies when a peer opens a channel of that type.
 func (s *Server) channelLimit(kind string) int64 {
-	if kind == ChannelRaft {
+	if kind == link.ChannelRaft {
 		return int64(s.options.MaxChannels) + raftReserve
 	}
 	return int64(s.options.MaxChannels)

@@ -1,4 +1,4 @@
-package link
+package channel
 
 import (
 	"net"
@@ -35,7 +35,7 @@ func fill(c net.Conn) {
 	}
 }
 
-func backlogOf(c net.Conn) (int, bool) { return (&Conn{under: &watched{Conn: c}}).Backlog() }
+func backlogOf(c net.Conn) (int, bool) { return (&Conn{under: &Watched{Conn: c}}).Backlog() }
 
 func TestBytesThatTheNetworkHasNotDeliveredAreABacklog(t *testing.T) {
 	near, far := tcpPair(t)

@@ -1,4 +1,6 @@
-package link
+// Package linkserver is the end of a link that daemons serve: it admits peers, and hands their channels to listeners.
+// Package link describes the transport. Start with Server.
+package linkserver
 
 import (
 	"context"
@@ -13,6 +15,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/wait"
+	"drover/transfer/link/internal/channel"
 )
 
 // Options configures a Server. The zero value admits only the cluster's certificates. Callbacks are called
@@ -34,7 +37,7 @@ type Options struct {
 
 	Log              *slog.Logger  // nil is slog.Default
 	HandshakeTimeout time.Duration // 0 is 10 s
-	KeepAlive        time.Duration // 0 is DefaultKeepAlive
+	KeepAlive        time.Duration // 0 is channel.DefaultKeepAlive
 	MaxHandshakes    int           // unauthenticated connections, a quarter per address; default 256
 	MaxConns         int           // connections per role, a sixteenth per user or host; default 1024
 	MaxWorkers       int           // connections of all workers; default MaxConns
@@ -56,7 +59,7 @@ func (o *Options) fill() {
 		o.HandshakeTimeout = 10 * time.Second
 	}
 	if o.KeepAlive <= 0 {
-		o.KeepAlive = DefaultKeepAlive
+		o.KeepAlive = channel.DefaultKeepAlive
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()
@@ -182,7 +185,7 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 		s.log.Error("cannot serve connections: invalid host identity", slog.Any("error", err))
 		return
 	}
-	under := watch(raw)
+	under := channel.Watch(raw)
 	conn, channels, requests, err := ssh.NewServerConn(under, config)
 	if err != nil {
 		s.log.Debug("a connection was not authenticated", slog.String("remote", raw.RemoteAddr().String()), slog.Any("error", err))

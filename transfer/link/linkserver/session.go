@@ -1,4 +1,4 @@
-package link
+package linkserver
 
 import (
 	"log/slog"
@@ -7,6 +7,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/internal/crypto/pki"
+	"drover/transfer/link/internal/channel"
 )
 
 // session is one authenticated connection of a server.
@@ -14,7 +15,7 @@ type session struct {
 	server *Server
 	who    admission
 	conn   ssh.Conn
-	under  *watched
+	under  *channel.Watched
 	share  *share
 	// crowded names the limit that this connection exceeds, or is "".
 	crowded string
@@ -26,7 +27,7 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 	done := make(chan struct{})
 	defer close(done)
 	go ssh.DiscardRequests(requests)
-	go keepAlive(s.conn, s.under, s.server.options.KeepAlive, done, func(silent time.Duration) {
+	go channel.KeepAlive(s.conn, s.under, s.server.options.KeepAlive, done, func(silent time.Duration) {
 		log.Warn("closing the connection of an unresponsive peer", slog.Duration("silent", silent))
 	})
 	for request := range channels {
@@ -54,7 +55,7 @@ func (s *session) dispatch(request ssh.NewChannel) (ssh.RejectionReason, string)
 	l := s.server.listenerOf(request.ChannelType())
 	switch {
 	case l == nil:
-		return ssh.UnknownChannelType, "nothing here serves " + quoteShort(request.ChannelType())
+		return ssh.UnknownChannelType, "nothing here serves " + channel.QuoteShort(request.ChannelType())
 	case s.server.removed(s.who) || !l.allow(s.who.peer):
 		return ssh.Prohibited, s.who.peer.String() + " may not open " + l.kind
 	case len(request.ExtraData()) > 0:
@@ -72,6 +73,7 @@ func (s *session) dispatch(request ssh.NewChannel) (ssh.RejectionReason, string)
 		l.unreserve()
 		return ssh.ConnectionFailed, err.Error()
 	}
-	l.deliver(newConn(ch, requests, s.under, s.server, s.who, func() { s.share.channels.Add(-1) }))
+	party := channel.Party{Peer: s.who.peer, Transfer: s.who.transfer, Removed: func() bool { return s.server.removed(s.who) }}
+	l.deliver(channel.New(ch, requests, s.under, party, func() { s.share.channels.Add(-1) }))
 	return 0, ""
 }

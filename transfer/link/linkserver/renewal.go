@@ -1,4 +1,4 @@
-package link
+package linkserver
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/wait"
+	"drover/transfer/link"
 )
 
 const (
@@ -30,7 +31,7 @@ type Renewal struct {
 	Ask func(ctx context.Context, id *pki.Identity) (*pki.Identity, error)
 	// Save persists a new identity. It may be nil.
 	Save   func(*pki.Identity) error
-	Pool   *Pool
+	Pool   *link.Pool
 	Server *Server // nil if the daemon has no server
 	Log    *slog.Logger
 

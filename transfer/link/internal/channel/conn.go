@@ -1,4 +1,5 @@
-package link
+// Package channel has what both ends of a link share: an SSH channel as a net.Conn, keepalives, and the algorithms.
+package channel
 
 import (
 	"errors"
@@ -20,6 +21,14 @@ const (
 	linger = 5 * time.Second
 )
 
+// Party is who is at the other end of a Conn.
+type Party struct {
+	Peer     pki.Principal
+	Transfer *pki.Transfer // the scope of a transfer certificate; otherwise nil
+	// Removed reports whether the server that has admitted the peer no longer accepts it. It is nil on the client.
+	Removed func() bool
+}
+
 // Conn adapts an SSH channel to net.Conn. SSH channels have no deadlines, so one goroutine per direction moves the data
 // through small buffers. Read and Write can then time out without losing or repeating a byte.
 //
@@ -27,9 +36,8 @@ const (
 // peer closed the channel, and io.ErrUnexpectedEOF if the connection was lost.
 type Conn struct {
 	ch     ssh.Channel
-	under  *watched  // the connection that the channel is on
-	who    admission // who is at the other end
-	server *Server   // the server that admitted the peer; nil on the client
+	under  *Watched // the connection that the channel is on
+	party  Party
 	closed chan struct{}
 	close  sync.Once
 	over   chan struct{} // closed when the peer has closed the channel or the connection is lost
@@ -46,10 +54,10 @@ type Conn struct {
 	outDone      chan struct{} // closed when nothing can be written any more
 }
 
-// newConn takes ownership of ch. It calls done when both ends have closed the channel or the connection is lost.
-func newConn(ch ssh.Channel, reqs <-chan *ssh.Request, under *watched, server *Server, who admission, done func()) *Conn {
+// New takes ownership of ch. It calls done when both ends have closed the channel or the connection is lost.
+func New(ch ssh.Channel, reqs <-chan *ssh.Request, under *Watched, party Party, done func()) *Conn {
 	c := &Conn{
-		ch: ch, under: under, server: server, who: who,
+		ch: ch, under: under, party: party,
 		closed: make(chan struct{}), over: make(chan struct{}),
 		readBy: newDeadline(), writeBy: newDeadline(),
 		readTurn: make(chan struct{}, 1), writeTurn: make(chan struct{}, 1),
@@ -247,33 +255,17 @@ func (c *Conn) LocalAddr() net.Addr { return c.under.LocalAddr() }
 // RemoteAddr returns the remote address of the underlying connection.
 func (c *Conn) RemoteAddr() net.Addr { return c.under.RemoteAddr() }
 
-// unwrap returns the Conn that c is or wraps. A wrapper must have a NetConn method, like tls.Conn.
-func unwrap(c net.Conn) (*Conn, bool) {
+// PartyOf returns who is at the other end of the Conn that c is or wraps. A wrapper must have a NetConn method, like
+// tls.Conn.
+func PartyOf(c net.Conn) (Party, bool) {
 	for {
 		switch v := c.(type) {
 		case *Conn:
-			return v, true
+			return v.party, true
 		case interface{ NetConn() net.Conn }:
 			c = v.NetConn()
 		default:
-			return nil, false
+			return Party{}, false
 		}
 	}
-}
-
-// PeerOf returns the authenticated peer of a Conn, on either end.
-func PeerOf(c net.Conn) (pki.Principal, bool) {
-	v, ok := unwrap(c)
-	if !ok {
-		return pki.Principal{}, false
-	}
-	return v.who.peer, true
-}
-
-// TransferOf returns the scope of the client's transfer certificate, or false if it did not use one.
-func TransferOf(c net.Conn) (pki.Transfer, bool) {
-	if v, ok := unwrap(c); ok && v.who.transfer != nil {
-		return *v.who.transfer, true
-	}
-	return pki.Transfer{}, false
 }
