@@ -128,7 +128,8 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 	c.progress("wait until the coordinators have heard from every worker")
 	return c, c.await(ctx, "all hosts up", func() (bool, error) {
 		var hosts []api.Host
-		if err := c.JSON(ctx, &hosts, "list", "hosts"); err != nil {
+		err := c.JSON(ctx, &hosts, "list", "hosts")
+		if err != nil && c.JSON(ctx, &hosts, "hosts") != nil { // the spelling of releases before 0.4.0
 			return false, err
 		}
 		up := 0
