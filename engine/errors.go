@@ -3,7 +3,7 @@ package engine
 import (
 	"errors"
 
-	"drover/internal/linux/image"
+	"drover/internal/model/migration"
 )
 
 // Errors of an Engine, possibly wrapped.
@@ -12,9 +12,9 @@ var (
 	ErrBusy        = errors.New("the tree is already being dumped")
 	ErrDecided     = errors.New("the hold has already ended with the opposite verdict")
 	ErrLost        = errors.New("the engine's process died while it held the tree")
-	ErrBadImage    = image.ErrBadImage
+	ErrBadImage    = migration.ErrBadImage
 	ErrUnsupported = errors.New("the tree uses something that cannot be dumped")
-	ErrMoment      = image.ErrMoment // a retry may succeed
+	ErrMoment      = migration.ErrMoment // a retry may succeed
 	ErrNotLazy     = errors.New("the memory cannot be left out of CRIU's images")
 	ErrConflict    = errors.New("something on this host is in the way") // pid, port, file, address
 )
