@@ -161,14 +161,11 @@ type Options struct {
 	// neither.
 	SetAddresses []netip.Addr `json:"-"`
 	SetPeers     []netip.Addr `json:"-"`
-	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds the leases by itself. The
-	// field exists to keep the request away from an engine of an older release, which would break them.
-	WriteLeases bool `json:"write_leases,omitempty"`
 	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds
-	// them by itself. The field exists to keep the tree away from an engine of an older release, which would lose them.
+	// them by itself.
 	IPCState bool `json:"message_queues_or_creators,omitempty"`
 	// CarryConnections lets a lazy dump hide quiet TCP connections and epoll files from CRIU, and save them itself, which is
-	// much faster. Only an engine of this release or a later one restores such images.
+	// much faster.
 	CarryConnections bool `json:"carry_connections,omitempty"`
 	// CarryTasks does the same for plain threads and forks. In a restore it lets the engine create them itself.
 	CarryTasks bool `json:"carry_tasks,omitempty"`
@@ -272,7 +269,7 @@ type DumpRequest struct {
 
 	// BeforeFreeze, if not nil, runs when the engine is ready to freeze the tree, which still runs untouched. Use it to
 	// copy what the tree wrote while the engine started. It should be brief, because the engine has already inspected
-	// the tree. An error from it ends the dump. A keeper of an earlier release does not call it.
+	// the tree. An error from it ends the dump.
 	BeforeFreeze func(ctx context.Context) error
 
 	// AtFreeze, if not nil, runs while the engine writes the images, with the tree frozen and its network locked. Use

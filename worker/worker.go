@@ -3,6 +3,7 @@
 package worker
 
 import (
+	"context"
 	"path/filepath"
 
 	"drover/worker/internal/agent"
@@ -10,6 +11,7 @@ import (
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/network/routed"
+	"drover/worker/internal/upgrade"
 )
 
 type (
@@ -19,6 +21,8 @@ type (
 	Parts = agent.Parts
 	// NetworkSettings are what a host's configuration says about cluster networks.
 	NetworkSettings = routed.Settings
+	// UpgradeReport is the result of CheckUpgrade.
+	UpgradeReport = upgrade.Report
 )
 
 // New prepares the daemon's directories, journal and workloads, but does not serve yet. The caller must call Run, which
@@ -27,6 +31,11 @@ func New(cfg Config) (*agent.Agent, error) { return agent.New(cfg) }
 
 // CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
 func CheckSpill(dir string) error { return agent.CheckSpill(dir) }
+
+// CheckUpgrade finds what stands in the way of replacing this host's daemons by this program. It changes nothing.
+func CheckUpgrade(ctx context.Context, stateDir, runDir string) (UpgradeReport, error) {
+	return upgrade.Check(ctx, stateDir, runDir)
+}
 
 // Helper runs the helper process that the command line asks for, and returns its exit code. args includes the program's
 // name. ran is false if it asks for none.

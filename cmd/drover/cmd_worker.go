@@ -23,13 +23,17 @@ Each service has a keeper process that outlives the worker. You can restart or u
 
 The configuration is /etc/drover/worker.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample worker describes the keys.
 
-The daemon reports readiness to systemd (Type=notify).`,
-	usual: "name listen advertise coordinators state-dir log-level",
+The daemon reports readiness to systemd (Type=notify).
+
+With --check-upgrade it starts nothing and changes nothing. Run the new program like that, as root, before you replace this host's daemons. It names the services whose keepers are too old for it to dump, and daemons that are too old to work with it.`,
+	usual: "name listen advertise coordinators state-dir log-level check-upgrade",
 	example: `drover worker
-drover worker --config ./alpha.yaml --log-level debug`,
+drover worker --config ./alpha.yaml --log-level debug
+drover worker --check-upgrade`,
 	exits: exits{
 		errs.NotFound:    "the configuration does not exist, or this machine has not joined",
 		errs.Conflict:    "this machine has joined again while the worker ran",
+		errs.Refused:     "--check-upgrade has found something",
 		errs.Unavailable: "the port is taken",
 	},
 	local: true,
@@ -37,10 +41,14 @@ drover worker --config ./alpha.yaml --log-level debug`,
 
 func (a *app) cmdWorker() *cobra.Command {
 	cmd := a.command(pageWorker, nil)
+	checkUpgrade := cmd.Flags().Bool("check-upgrade", false, "only name what is too old for this release on this host")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := configs.LoadWorker(a.daemonFile(workerFile), cmd.Flags())
 		if err != nil {
 			return err
+		}
+		if *checkUpgrade {
+			return a.checkUpgrade(cmd.Context(), cfg)
 		}
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()

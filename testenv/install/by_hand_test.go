@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/release"
 	"drover/testenv/rootfs"
@@ -20,7 +21,9 @@ drover status
 drover token new | drover join --token - --advertise alpha:7202
 systemctl enable --now drover-worker`
 
-func TestThePackageTakesOverWhatWasCopiedByHand(t *testing.T) {
+// installByHand returns a host that runs the first release, installed without a package, and the service web under it.
+func installByHand(t *testing.T) *host.Host {
+	t.Helper()
 	root, err := rootfs.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
@@ -48,9 +51,52 @@ func TestThePackageTakesOverWhatWasCopiedByHand(t *testing.T) {
 		_, err := try(t, alpha, "drover run web --host alpha -- sleep 86399")
 		return err == nil
 	})
+	return alpha
+}
+
+// isPutOff installs the package, which must fail with a text and leave the daemons as they are.
+func isPutOff(t *testing.T, alpha *host.Host, text string) {
+	t.Helper()
+	const daemons = "systemctl show -P MainPID drover-coordinator drover-worker"
+	before := shell(t, alpha, daemons)
+	said, err := try(t, alpha, "apt-get install ./drover_*.deb")
+	if err == nil || !strings.Contains(said, text) || !strings.Contains(said, "dpkg --configure drover") {
+		t.Errorf("the installation ends with %v, and does not say %q and what to do", err, text)
+	}
+	if now := shell(t, alpha, daemons); now != before {
+		t.Errorf("the daemons were %q and are %q", before, now)
+	}
+}
+
+func TestThePackageWaitsUntilNoKeeperIsTooOld(t *testing.T) {
+	const firstCapable = 3 // 0.4.0
+	program, err := release.Build(t.Context(), release.Commits[firstCapable], release.Drover)
+	if err != nil {
+		t.Fatal(err)
+	}
+	alpha := installByHand(t)
+	if err := alpha.Install(program, "/usr/local/bin/drover"); err != nil {
+		t.Fatal(err)
+	}
+	shell(t, alpha, "systemctl restart drover-coordinator drover-worker")
+
+	isPutOff(t, alpha, "web has a keeper from before 0.4.0")
+	hosttest.Eventually(t, "the old daemons restart the service", func() bool {
+		_, err := try(t, alpha, "drover restart web --grace 100ms")
+		return err == nil
+	})
+	shell(t, alpha, "dpkg --configure drover")
+	if worker := shell(t, alpha, "readlink /proc/$(systemctl show -P MainPID drover-worker)/exe"); worker != "/usr/bin/drover\n" {
+		t.Errorf("the worker runs %s", worker)
+	}
+}
+
+func TestThePackageTakesOverWhatWasCopiedByHand(t *testing.T) {
+	alpha := installByHand(t)
 	tree := shell(t, alpha, "pgrep -xf 'sleep 86399'")
 
-	shell(t, alpha, "apt-get install ./drover_*.deb")
+	isPutOff(t, alpha, "stop the daemons of all hosts")
+	shell(t, alpha, "systemctl stop drover-worker drover-coordinator; dpkg --configure drover")
 	for _, unit := range []string{"drover-coordinator", "drover-worker"} {
 		said := shell(t, alpha, "unit="+unit+`
 systemctl is-enabled $unit
@@ -86,7 +132,7 @@ sed 's/^RestartSec=.*/RestartSec=7/' /usr/lib/systemd/system/drover-worker.servi
 
 	// What root's own coordinator has written the unit's user cannot open, and is told how to.
 	shell(t, alpha, "systemctl stop drover-coordinator; chown -R root: /var/lib/drover-coordinator/record")
-	said, err = try(t, alpha, "runuser -u drover -- drover coordinator")
+	said, err := try(t, alpha, "runuser -u drover -- drover coordinator")
 	_, mend, told := strings.Cut(said, "As root, give the directory to this one: ")
 	if err == nil || !told {
 		t.Fatal("the coordinator does not say how to give it its record")

@@ -48,6 +48,7 @@ const (
 	EngineUntested     = "engine-untested"
 	OwnCopy            = "own-copy"
 	RepairFailed       = "repair-failed"
+	KeeperTooOld       = "keeper-too-old"
 	VolumeMissing      = "volume-missing"
 	MountPending       = "mount-pending"
 	NetworkOverlaps    = "network-overlaps"
@@ -183,6 +184,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
 	{OwnCopy, "A host would start the unit of another host's service at boot, on data of its own."},
 	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
+	{KeeperTooOld, "A service has a keeper from before 0.4.0, so it gets no live move, checkpoint or new restore point until it restarts."},
 	{VolumeMissing, "The directory with a service's data is not in its place, so the service must not start."},
 	{MountPending, "A service's data lies where its host is set up to mount a file system, which will hide it."},
 	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},

@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/doctor/sets"
 	"drover/worker/internal/doctor/volumes"
 	"drover/worker/internal/network/peers"
+	treeresources "drover/worker/internal/state/resources"
 )
 
 // This file lists the checks in the order in which users see their findings. The order matters, because a refused move
@@ -68,6 +69,10 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	tree := in.tree
 	if err := in.confirmBlockers(ctx); err != nil {
 		return err
+	}
+	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, w.Spec, w.State); err != nil {
+		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
+		tree.Findings.OnlyLive()
 	}
 	descriptors.CheckWatches(tree)
 	in.files.CheckDatabases()

@@ -168,7 +168,7 @@ func TestRedisWithAnAddressMayMoveUntilTheTargetDiffers(t *testing.T) {
 		t.Errorf("the program can come along, but:\n%s", no)
 	}
 	for i := range inv.Files {
-		inv.Files[i].Program = false // as a source of an earlier release says
+		inv.Files[i].Program = false // so that it cannot come along
 	}
 	if no := verdict(); !strings.Contains(no, "/usr/bin/redis-check-rdb has") || !strings.Contains(no, "package redis-tools") {
 		t.Errorf("the program differs on beta, but the doctor says %q", no)

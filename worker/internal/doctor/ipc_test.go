@@ -68,7 +68,7 @@ func lockInChild(flags int16) error {
 
 func withOwnIPC(c *exec.Cmd) { c.SysProcAttr.Cloneflags = unix.CLONE_NEWIPC }
 
-func TestMessageQueuesKeepATreeFromOlderEngines(t *testing.T) {
+func TestMessageQueuesAreNotedInTheOptions(t *testing.T) {
 	for what, want := range map[string]bool{"nothing": false, "queue": true, "unlinked queue": true} {
 		tree, _ := victim(t, what, withOwnIPC)
 		inv := inspect(t, tree, adopted())

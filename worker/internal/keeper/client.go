@@ -67,24 +67,23 @@ func (c *Client) Watch(ctx context.Context, pid int, birth uint64) error {
 // Quit ends the keeper; a living tree is reparented to the host's init. A keeper with an active hold refuses.
 func (c *Client) Quit(ctx context.Context) error { return c.call(ctx, opQuit, nil, nil, nil) }
 
-// connect connects to the keeper and returns the newest format that it knows. Without a keeper it fails with
+// connect connects to the keeper and returns its greeting. Without a keeper it fails with
 // errs.Unavailable.
-func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, err error) {
+func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, g greeting, err error) {
 	d, err := os.OpenFile(string(c.Dir), unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, 0, errs.New(errs.Unavailable, "there is no keeper in %s: %w", c.Dir, err)
+		return nil, g, errs.New(errs.Unavailable, "there is no keeper in %s: %w", c.Dir, err)
 	}
 	defer d.Close()
 	conn, err = net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: through(d, filepath.Base(c.Dir.socket()))})
 	if err != nil {
-		return nil, 0, errs.New(errs.Unavailable, "the keeper in %s does not answer: %w", c.Dir, err)
+		return nil, g, errs.New(errs.Unavailable, "the keeper in %s does not answer: %w", c.Dir, err)
 	}
 	end := time.Now().Add(greetTime)
 	if dl, ok := ctx.Deadline(); ok && dl.Before(end) {
 		end = dl
 	}
 	_ = conn.SetReadDeadline(end)
-	var g greeting
 	files, err := receive(conn, &g)
 	osfile.CloseAll(files)
 	if err == nil && g.Version != version {
@@ -93,10 +92,10 @@ func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, e
 	}
 	if err != nil {
 		conn.Close()
-		return nil, 0, errs.New(errs.Unavailable, "the keeper in %s sent no greeting: %w", c.Dir, err)
+		return nil, g, errs.New(errs.Unavailable, "the keeper in %s sent no greeting: %w", c.Dir, err)
 	}
 	_ = conn.SetReadDeadline(time.Time{})
-	return conn, max(g.Format, 1), nil
+	return conn, g, nil
 }
 
 func (c *Client) call(ctx context.Context, op string, body any, files []*os.File, result any) error {
@@ -108,11 +107,14 @@ type callback func(ctx context.Context, early bool) (any, error)
 
 // callAsking makes one call. asked handles the keeper's callbacks; nil just acknowledges them.
 func (c *Client) callAsking(ctx context.Context, op string, body any, files []*os.File, asked callback, result any) error {
-	conn, _, err := c.connect(ctx)
+	conn, g, err := c.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	if g.Format < oldestCapable && needsCapableKeeper(op) {
+		return errTooOld(g.Workload)
+	}
 	b, err := json.Marshal(body)
 	if err != nil {
 		return err

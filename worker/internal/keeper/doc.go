@@ -9,4 +9,13 @@
 // end its hold (holder.go). It stores only the tree's state, in its run directory. Client and Spawn are the worker's
 // side, Main is the process's entry point, protocol.go defines the messages, and setup.go prepares and executes the
 // tree's command.
+//
+// # The protocol is frozen
+//
+// A keeper lives as long as its tree, so a host can hold keepers of every release, back to 0.1.0. No operation or field
+// may therefore change its name or its meaning. testdata/protocol.txt lists them all. Both ends ignore fields that they
+// do not know, so a new one is possible only if a keeper that ignores it still does the right thing.
+//
+// Keepers of 0.4.0 and later work fully. An older one is only asked to watch its tree, to end a hold that it has, and to
+// quit (age.go). Its tree can be stopped, restarted and moved cold, but not dumped.
 package keeper

@@ -28,11 +28,8 @@ func (c freezeOnly) Dump(ctx context.Context, req engine.DumpRequest) (engine.Ho
 	}
 	var said holdAnswer
 	err := c.call(ctx, opFreeze, treeBody{Tree: req.Tree}, nil, &said)
-	switch {
-	case err == nil:
+	if err == nil {
 		err = req.AtFreeze(ctx)
-	case errs.KindOf(err) == errs.Invalid:
-		err = errs.New(errs.Refused, "it needs a restart, because its keeper is of an earlier release: %w", err)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.Undo(context.WithoutCancel(ctx), req.Tree))

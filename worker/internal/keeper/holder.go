@@ -15,7 +15,7 @@ import (
 // worker keeps the workload locked while they last, so whoever finds one has found it abandoned.
 //
 // Both ends check this. The keeper remembers the move with its hold. The client notes it in the keeper's directory,
-// which also covers a keeper that has died or is of a release without holders.
+// which also covers a keeper that has died or is of release 0.4.0, which knows no holders.
 
 // For returns a client of the same keeper that acts for a move's source.
 func (c *Client) For(move migration.ID) *Client {
@@ -30,7 +30,7 @@ func (c *Client) Holder() (migration.ID, error) {
 	return migration.ID(move), errs.WrapAs(errs.Failed, errs.Except(err, fs.ErrNotExist), "read who holds the service")
 }
 
-// ClaimDump makes the client's move the holder of a dump that has none, as one that a worker of release 0.4.0 has left.
+// ClaimDump makes the client's move the holder of a dump that has none, as one that a worker of protocol.Previous has left.
 func (c *Client) ClaimDump() error {
 	if !c.Dumped() {
 		return nil

@@ -20,12 +20,3 @@ func (c *Client) Pid(ctx context.Context) (int, error) {
 	}
 	return int(peer.Pid), nil
 }
-
-// Format returns the newest format that the keeper's release knows (protocol.Current).
-func (c *Client) Format(ctx context.Context) (int, error) {
-	conn, format, err := c.connect(ctx)
-	if err != nil {
-		return 0, err
-	}
-	return format, conn.Close()
-}

@@ -22,9 +22,7 @@ import (
 // an unanswered callback fails, and a hold that the worker never learned of is aborted. The hold of a dump whose final
 // state is running ends when the worker's process exits.
 
-// version is the protocol version. It must not change: a worker talks only to keepers of the same version, and keepers
-// live as long as their trees, across releases. New fields get a since tag and are omitted for older keepers
-// (internal/compat).
+// version is the protocol's version. It must not change: a worker talks only to keepers of the same version.
 const version = 3
 
 const (
@@ -58,7 +56,7 @@ type greeting struct {
 	Version  int    `json:"version"`
 	Workload string `json:"workload"`
 	Pid      int    `json:"pid"`              // the keeper's own
-	Format   int    `json:"format,omitempty"` // its protocol.Current; 0 in the first release
+	Format   int    `json:"format,omitempty"` // its protocol.Current; 0 in release 0.1.0
 }
 
 // request is one call. The type of Body depends on Op.

@@ -49,8 +49,7 @@ func TestATreeMovesWithItsMemoryAndFiles(t *testing.T) {
 	}
 }
 
-// An engine may write shared memory into its images although it is asked to leave it out: an older release's keeper
-// does.
+// An engine may write shared memory into its images although it is asked to leave it out.
 func TestATreeMovesWholeThoughSharedMemoryIsInTheImages(t *testing.T) {
 	p := newPair(t)
 	p.world.Fail("alpha:leave-shared", errs.New(errs.Failed, "not known"))

@@ -109,6 +109,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(h.here.Asides.Measure)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.Roots.Expire)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Hosts of earlier releases read every record by encoding/json.
+// A record of data is encoded by hand, and other readers use encoding/json.
 func TestARecordOfDataIsJSON(t *testing.T) {
 	for _, at := range []int64{0, 4096, math.MaxInt64} {
 		want, general := record{Do: doData, At: at, Size: 77}, record{}

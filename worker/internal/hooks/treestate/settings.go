@@ -1,10 +1,7 @@
 package treestate
 
 import (
-	"context"
-
 	"drover/engine"
-	"drover/internal/linux/filelock"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -16,10 +13,6 @@ import (
 func dumpSettings() hooks.Dump {
 	return hooks.Dump{
 		Name: hooks.Settings,
-		Before: func(_ context.Context, req *engine.DumpRequest) error {
-			req.Options.WriteLeases = hasWriteLeases(req.Tree)
-			return nil
-		},
 		WhileFrozen: func(req engine.DumpRequest) error {
 			s, err := settings.Read(cgroup.Group(req.Tree.Cgroup))
 			if err != nil {
@@ -60,10 +53,4 @@ func warnOfMissed(h *resources.Host, workload string, missed []string) {
 	for _, what := range missed {
 		h.Log.Warn("a rebuilt tree lacks a setting that it had", "workload", workload, "setting", what)
 	}
-}
-
-// hasWriteLeases reports whether a process of a tree has a write lease on a file.
-func hasWriteLeases(t engine.Tree) bool {
-	pids, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
-	return len(filelock.Leases(pids)) > 0
 }

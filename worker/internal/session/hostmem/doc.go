@@ -10,8 +10,8 @@
 //
 // The store is freed early only if the host would have less than 512 MiB left, because that slows the tree's start.
 //
-// The larger amount is always required with `--fill held`, and on a target that has a memory_limit, lacks lazy pages or
-// runs an older release. Shared memory counts once more in both amounts.
+// The larger amount is always required with `--fill held`, and on a target that has a memory_limit or lacks lazy pages.
+// Shared memory counts once more in both amounts.
 //
 // Pages shared since a fork become private in the rebuilt tree, apart from some of plain forks
 // ([drover/internal/linux/forklink]). So it can be larger than `drover list` shows. The doctor includes this. Measuring

@@ -54,6 +54,9 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ca.Fit(); err != nil {
 		return nil, err
 	}
+	if err := ca.Here.Keeper(name).MayDump(ctx, r.Spec, r.State); err != nil {
+		return nil, err
+	}
 	// No tracker can attach while a lazy restore is still filling in the tree's memory.
 	_ = snapshot.FillerOf(ca.Here, name).Filled(ctx) // it fails if there is no filler
 	if err := ctx.Err(); err != nil {

@@ -70,18 +70,19 @@ func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(und
 }
 
 // PrepareLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
-// marker file a new one would overwrite. If there is none, it replaces a keeper of another release. It refuses a tree
+// marker file a new one would overwrite. It also replaces an outdated keeper, if it can. It refuses a tree
 // that is being moved; what names the caller's purpose in that error.
 func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry, what string) (records.Record, error) {
 	if err := e.Record().MayChange(what); err != nil {
 		return e.Record(), err
 	}
 	du.Here.ShrinkUDPBuffers(e.Name)
-	if !du.Here.Keeper(e.Name).Dumped() {
-		return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
+	if du.Here.Keeper(e.Name).Dumped() {
+		if _, err := du.undoOnceLocked(ctx, e); err != nil {
+			return e.Record(), err
+		}
 	}
-	_, err := du.undoOnceLocked(ctx, e)
-	return e.Record(), err
+	return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
 }
 
 // undoOnceLocked makes one attempt to clean up an unfinished checkpoint. The caller holds e's lock.

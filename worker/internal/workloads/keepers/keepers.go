@@ -105,18 +105,31 @@ func (ks *Keepers) change(ctx context.Context, e *registry.Entry, r records.Reco
 	return ks.Replace(ctx, e, r.Pid, r.Birth)
 }
 
-// UpgradeLocked replaces the keeper of a running service if it runs another release of drover, which may be unable to
-// dump the service's systemd sandbox.
+// UpgradeLocked gives an adopted tree a keeper of this release if its own may be unable to dump it.
 func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
-	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Recreated {
+	if r.State != workload.Running || !keeper.IsReplaceable(r.Spec, r.State) || !ks.isOutdated(ctx, r) {
 		return nil
 	}
-	pid, unknown := ks.Here.Keeper(e.Name).Pid(ctx) // the dump starts one that is missing
-	theirs, gone := os.Stat(proc.Path(pid, "exe"))
-	ours, err := os.Stat(cmp.Or(ks.Here.Binary, "/proc/self/exe"))
-	if unknown != nil || gone != nil || err != nil || os.SameFile(theirs, ours) {
-		return nil //nolint:nilerr // see above
-	}
 	return errs.Wrap(ks.change(ctx, e, r), "give service %s a keeper of this release", e.Name)
+}
+
+// isOutdated reports whether r's keeper is too old to dump. A unit's also counts if it runs another program than the
+// worker, because it may not know the unit's sandbox. A missing keeper does not count: the dump starts one.
+func (ks *Keepers) isOutdated(ctx context.Context, r records.Record) bool {
+	k := ks.Here.Keeper(r.Spec.Name)
+	if isUnit := r.Place.Foreign && r.Service.Name != "" && !r.Spec.Traits().Recreated; !isUnit {
+		tooOld, _ := k.IsTooOld(ctx)
+		return tooOld
+	}
+	pid, err := k.Pid(ctx)
+	if err != nil {
+		return false
+	}
+	theirs, err := os.Stat(proc.Path(pid, "exe"))
+	if err != nil {
+		return false
+	}
+	ours, err := os.Stat(cmp.Or(ks.Here.Binary, "/proc/self/exe"))
+	return err == nil && !os.SameFile(theirs, ours)
 }
