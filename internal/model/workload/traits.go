@@ -1,7 +1,7 @@
 package workload
 
-// Traits are what a workload's driver does and allows. They follow from the spec and are not stored. Code outside the
-// drivers asks for a trait, never for the kind.
+// Traits are what a workload's driver does and allows. They follow from the spec and are not stored. What holds for all
+// containers and for nothing else has no trait: see Spec.IsContainer.
 type Traits struct {
 	// Sandboxed says that drover starts the process tree, and makes its root, mounts and namespaces on every host.
 	// Otherwise the tree was adopted, and sees the files of its host or of its container manager.
@@ -15,32 +15,15 @@ type Traits struct {
 	OwnSharedMemory bool
 	// OwnRoot says that the tree's root directory is not the host's, so the tree does not read the host's /etc.
 	OwnRoot bool
-	// FromImage says that the tree's root is a container image plus a writable layer. Moves and restore points carry
-	// these two, and no single programs or libraries.
-	FromImage bool
-	// NamedVolumes says that the tree's manager lists its data directories, which cannot change while it runs. For other
-	// trees drover finds them from the open files.
-	NamedVolumes bool
 	// SetDirectory is a made-up path that stands for the directories which the manager gives to all members of the
 	// workload's set, such as a pod's emptyDir volumes. It is empty if there are none.
 	SetDirectory string
 
-	// Bridged says that if the tree has a network namespace, its manager connects that to the host, typically by a bridge
-	// with NAT. The workload's address and its published ports are in the host's namespace.
-	Bridged bool
 	// GivenNetwork says that the manager sets up all of the tree's network namespace, differently on each host.
 	GivenNetwork bool
 	// SetNetwork says that all members of the workload's set share one network namespace.
 	SetNetwork bool
 
-	// Recreated says that a manager creates the tree's cgroup, mounts and namespaces from its own records: on the target
-	// of a move or a restore, and whenever its user replaces the container. So drover has to carry those records, and to
-	// ask the manager where the tree is.
-	Recreated bool
-	// LocksTarget says that the manager on a move's target holds host-wide locks while it waits for the tree.
-	LocksTarget bool
-	// SlowManager says that asking the manager for the tree's state is costly, so it should be polled less often.
-	SlowManager bool
 	// MayBeService says that the tree was adopted from among the host's own processes, so a service manager may own it.
 	MayBeService bool
 	// Restarts says that something other than drover may start the program again, and that the tree's processes may
@@ -55,10 +38,6 @@ type Traits struct {
 	DurableAtVerdict bool
 	// Apart says that the tree is a drill's copy of an adopted tree. It has a network and mounts of its own, and no manager.
 	Apart bool
-
-	// Container says that a container manager runs the tree. It is for wording advice. To decide what to do, use the trait
-	// that names the reason: a test in internal/layout limits the uses of this one.
-	Container bool
 }
 
 // Nowhere is the Spec.Link of a drill's copy, whose packets reach nobody. No real link can have this name.
@@ -67,7 +46,7 @@ const Nowhere = "/nowhere"
 // Traits returns the traits of the workload.
 func (s Spec) Traits() Traits {
 	t := s.driverTraits()
-	t.OwnRoot, t.Transient = t.FromImage || s.Rootfs != "", s.Pod != nil
+	t.OwnRoot, t.Transient = s.IsContainer() || s.Rootfs != "", s.Pod != nil
 	if s.Pod != nil && len(s.Pod.Copies) > 0 {
 		t.DurableAtVerdict = true
 	}
@@ -87,10 +66,9 @@ func (s Spec) driverTraits() Traits {
 	case s.IsContainer():
 		manager, _ := s.Container()
 		return Traits{
-			OwnTmpfs: true, OwnSharedMemory: true, FromImage: true, NamedVolumes: true,
-			Bridged: true, GivenNetwork: manager != Podman, SetNetwork: manager == Kube,
-			Recreated: true, LocksTarget: true, SlowManager: true, Restarts: true, Supervised: true,
-			Container: true,
+			OwnTmpfs: true, OwnSharedMemory: true,
+			GivenNetwork: manager != Podman, SetNetwork: manager == Kube,
+			Restarts: true, Supervised: true,
 		}
 	}
 	return Traits{MayBeService: s.Kind == Adopt, Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}

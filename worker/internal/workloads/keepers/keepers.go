@@ -118,7 +118,7 @@ func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 // worker, because it may not know the unit's sandbox. A missing keeper does not count: the dump starts one.
 func (ks *Keepers) isOutdated(ctx context.Context, r records.Record) bool {
 	k := ks.Here.Keeper(r.Spec.Name)
-	if isUnit := r.Place.Foreign && r.Service.Name != "" && !r.Spec.Traits().Recreated; !isUnit {
+	if isUnit := r.Place.Foreign && r.Service.Name != "" && !r.Spec.IsContainer(); !isUnit {
 		tooOld, _ := k.IsTooOld(ctx)
 		return tooOld
 	}
