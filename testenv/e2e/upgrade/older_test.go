@@ -25,7 +25,7 @@ func upgradeFromOlder(t *testing.T, index int) {
 	s.awaitLevel(t, protocol.Previous)
 	named := "host alpha runs drover " + releases.Earlier[index].Number
 	s.each(t, "be refused", func(t *testing.T, v *service) {
-		s.Refuses(t, errs.Unavailable, []string{named, "install"}, "migrate", v.members[0], "--to", "beta")
+		s.Refuses(t, errs.Unavailable, []string{named}, "migrate", v.members[0], "--to", "beta")
 	})
 
 	s.upgrade(t, s.Alpha, s.Beta, s.gamma)
