@@ -89,7 +89,7 @@ func (k *keeper) guarded(ctx context.Context, archive, flags string) error {
 	var listed api.PointList
 	changed := time.Now()
 	err = k.await(ctx, "a point with the changed file", func() bool {
-		return k.JSON(ctx, &listed, "points", "guarded") == nil && len(listed.Points) > 1 && listed.Points[0].Time.After(changed.Add(time.Second))
+		return k.JSON(ctx, &listed, k.words("list points guarded")...) == nil && len(listed.Points) > 1 && listed.Points[0].Time.After(changed.Add(time.Second))
 	})
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (k *keeper) guarded(ctx context.Context, archive, flags string) error {
 		return err
 	}
 	list := filepath.Join(k.scratch, "points.json")
-	text, err := k.Drover(ctx, "points", "guarded", "--json")
+	text, err := k.Drover(ctx, k.words("list points guarded --json")...)
 	if err := errors.Join(err, os.WriteFile(list, []byte(text), 0o600), store.Daemon.Kill(ctx)); err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ func (k *keeper) people(ctx context.Context) error {
 			ssh-keygen -q -t ed25519 -N '' -f /root/$name
 			drover operator set $name --role operator --key /root/$name.pub
 		done
-		drover operator remove bob
+		drover rm operator/bob
 		drover token new --ttl 720h
 		drover host limit alpha 100MB
 		drover cordon gamma
@@ -147,7 +147,7 @@ func (k *keeper) lostHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.sh(ctx, "until drover host rm gamma; do sleep 1; done")
+	return k.sh(ctx, "until drover rm host/gamma; do sleep 1; done")
 }
 
 func (k *keeper) plans(ctx context.Context) error {
@@ -270,7 +270,7 @@ func (k *keeper) snapshot(ctx context.Context) error {
 	}
 	err = k.sh(ctx, `
 		export DROVER_COORDINATORS=`+pallas+`:7201
-		until drover cluster remove ceres --yes; do sleep 1; done
+		until drover rm coordinator/ceres --yes; do sleep 1; done
 		drover run late --host alpha -- false
 		drover rm ended
 		drover migrate still --to beta --probation 100ms`)
@@ -320,7 +320,7 @@ func (k *keeper) snapshots() string {
 func (k *keeper) sh(ctx context.Context, script string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	_, err := k.Coordinators[0].Run(ctx, "sh", "-ec", script)
+	_, err := k.Coordinators[0].Run(ctx, "sh", "-ec", k.spelled(script))
 	return err
 }
 
@@ -328,7 +328,7 @@ func (k *keeper) sh(ctx context.Context, script string) error {
 func (k *keeper) reaches(ctx context.Context, workload string, p migration.Phase) error {
 	return k.await(ctx, fmt.Sprintf("the migration of %s to be %s", workload, p), func() bool {
 		var all []api.Migration
-		return k.JSON(ctx, &all, "migrations", workload) == nil && len(all) > 0 && all[0].Phase == p
+		return k.JSON(ctx, &all, k.words("list moves "+workload)...) == nil && len(all) > 0 && all[0].Phase == p
 	})
 }
 

@@ -51,7 +51,7 @@ func (k *keeper) services(ctx context.Context) error {
 	}
 	err = k.sh(ctx, `
 		drover migrate back --to beta --probation 100ms
-		drover label workload front back drover/set=shop
+		drover label service front back drover/set=shop
 		drover migrate front --to alpha --probation 100ms
 		drover cluster backup `+backup)
 	if err != nil {
@@ -85,7 +85,7 @@ func (k *keeper) history(ctx context.Context) error {
 		return err
 	}
 	list := filepath.Join(k.scratch, "points.json")
-	text, err := k.Drover(ctx, "points", "aged", "--json")
+	text, err := k.Drover(ctx, k.words("list points aged --json")...)
 	if err := errors.Join(err, os.WriteFile(list, []byte(text), 0o600), store.Daemon.Kill(ctx)); err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (k *keeper) checkpoints(ctx context.Context) error {
 		return err
 	}
 	var ruled api.Workload
-	if err := k.JSON(ctx, &ruled, "show", "workload/ruled"); err != nil {
+	if err := k.JSON(ctx, &ruled, k.words("show service/ruled")...); err != nil {
 		return err
 	}
 	if _, err := source.Run(ctx, "nsenter", "-n", "-t", fmt.Sprint(ruled.Status.Pid), "ip", "route", "add", "blackhole", "192.0.2.0/24"); err != nil {
