@@ -51,7 +51,9 @@ func testOldKeepers(t *testing.T, oldCommit string) {
 	}
 
 	replaceDaemons(t, c, capable)
-	c.Insist(t, "protect", "guarded")
+	if oldCommit != release.Commits[0] { // keepers of 0.1.0 have never taken points
+		c.Insist(t, "protect", "guarded")
+	}
 	wantOldKeepers(t, alpha, "cold", "exits", "guarded", "moved", "restarted", "stopped")
 	fixture.Check(t, alpha.Install(program, fixture.Program)) // as dpkg has done before postinst fails
 	c.Move(t, "moved", "beta")
@@ -172,6 +174,7 @@ func worksUnderOldKeepers(t *testing.T, c *fixture.Cluster) {
 
 	restarted := time.Now()
 	c.Do(t, "restart", "guarded")
+	c.Do(t, "protect", "guarded")
 	hosttest.Eventually(t, "the protected service has points again", func() bool {
 		return slices.ContainsFunc(c.Points(t, "guarded").Points, func(p api.Point) bool { return p.Time.After(restarted) })
 	})
