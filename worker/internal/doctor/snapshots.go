@@ -28,11 +28,8 @@ func Configuration(ctx context.Context, spec workload.Spec, t engine.Tree, unit 
 // FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
 // new ones. Other readers are no obstacle, because nothing leaves this host. It fails with errs.Refused if the tree
 // needs files that cannot be included. here lists this host's workloads.
-func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
-	return Doctor{}.FindToCopy(ctx, w, here)
-}
-
-// FindToCopy is like the function FindToCopy, and remembers the directories across restarts. It needs only StateDir.
+//
+// It remembers the directories across restarts, and needs only StateDir.
 func (d Doctor) FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
 	if !volumes.Discovers(w.Spec) {
 		return w.Spec.Found(), nil

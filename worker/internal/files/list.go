@@ -148,14 +148,6 @@ func (d Dir) OpenCopy() (v mirror.Volume, err error) {
 	return v, err
 }
 
-// openRoot is OpenCopy for a caller that needs an os.Root.
-func (d Dir) openRoot() (*os.Root, error) {
-	if d.Volume != nil {
-		return d.Volume.Open()
-	}
-	return os.OpenRoot(d.Host)
-}
-
 // Sync flushes the output and the volumes to disk. A root file system needs no flush of its own, because it is on the
 // same disk as the output.
 func (l List) Sync(ctx context.Context) error {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 
@@ -120,15 +119,4 @@ func (p *Plan) Rebind(images, output string, covered []string) error {
 		r.Copies[file] = to
 	}
 	return image.Rebind(images, r)
-}
-
-// Mounts returns the external mounts for restoring images that were rebound for a different output directory.
-func Mounts(images, output string) (external []string, err error) {
-	keys, err := image.MountKeys(images, engine.SamePath)
-	for _, key := range keys {
-		if isCopy(key) {
-			external = append(external, "mnt["+key+"]:"+filepath.Join(output, Dir, path.Base(key)))
-		}
-	}
-	return external, err
 }

@@ -36,13 +36,8 @@ type Forwarder struct {
 	cluster *Cluster
 }
 
-// Forward starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
-// sockets.
-func Forward(udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
-	return ForwardIn(nil, udp, tcp, resolvConf)
-}
-
-// ForwardIn is Forward, but a cluster that is not nil answers the datagrams that it can.
+// ForwardIn starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
+// sockets. A cluster that is not nil answers the datagrams that it can.
 func ForwardIn(cluster *Cluster, udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
 	f := &Forwarder{udp: udp, tcp: tcp, cluster: cluster, servers: func() []netip.AddrPort { return servers(resolvConf) }}
 	f.start()
