@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,6 +22,14 @@ func TestEveryKindOutlivesAnUpgradeFrom030(t *testing.T) { upgradeFromOlder(t, v
 // afterwards restart, move and recover from what that release has stored.
 func upgradeFromOlder(t *testing.T, index int) {
 	s := newSite(t, release.Commits[index], "alpha")
+	holdOutput := func(on bool) {
+		for _, v := range s.services {
+			if v.holdsOutput {
+				s.Do(t, "protect", v.name, "--hold-output="+strconv.FormatBool(on))
+			}
+		}
+	}
+	holdOutput(false) // as the changelog says: no points are taken meanwhile
 	s.upgrade(t, s.Coordinators[0])
 	s.awaitLevel(t, protocol.Previous)
 	named := "host alpha runs drover " + releases.Earlier[index].Number
@@ -34,8 +43,9 @@ func upgradeFromOlder(t *testing.T, index int) {
 		s.each(t, "detect volumes", func(t *testing.T, v *service) { s.Do(t, "update", v.name, "--no-find-volumes=false") })
 	}
 	s.each(t, "restart", s.restart) // for new keepers
-	s.finishUpgrade(t)
+	holdOutput(true)
 	s.each(t, "move", s.move)
+	s.finishUpgrade(t)
 	s.lose(t, s.Beta)
 }
 
