@@ -16,6 +16,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
@@ -128,7 +129,8 @@ func (f *fake) host(name string) (api.Host, error) {
 
 func (f *fake) Cluster(context.Context) (api.ClusterStatus, error) {
 	return api.ClusterStatus{Name: "test", Leader: "c1", Term: 3, Index: 42, Coordinators: []api.CoordinatorState{
-		{Name: "c1", Address: "10.0.0.1:7201", Leader: true, Healthy: true}, {Name: "c2", Address: "10.0.0.2:7201", CertificateUntil: time.Now().Add(3*time.Hour + time.Minute/2)},
+		{Name: "c1", Address: "10.0.0.1:7201", Leader: true, Healthy: true, Reads: protocol.Current},
+		{Name: "c2", Address: "10.0.0.2:7201", Reads: protocol.Previous, CertificateUntil: time.Now().Add(3*time.Hour + time.Minute/2)},
 	}, Reasons: []reason.Reason{{Code: reason.OlderRelease, Text: "c2: an older release than the others'"}, {Code: reason.HostSilent, Text: "host delta has not been heard of"}}}, nil
 }
 

@@ -2,6 +2,7 @@ package keepers
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -61,7 +62,11 @@ func ageProblems(names []string) (problems []reason.Reason) {
 	for some := range slices.Chunk(names, namesEach) {
 		problem := reason.New(reason.KeeperTooOld, "%s: no live move, checkpoint or new restore point under a keeper from before 0.4.0",
 			strings.Join(some, ", "))
-		problems = append(problems, problem.WithCommand("drover restart %s", strings.Join(some, "; drover restart ")))
+		var restarts []string
+		for _, name := range some {
+			restarts = append(restarts, fmt.Sprintf("drover restart %s", name))
+		}
+		problems = append(problems, problem.WithCommand("%s", strings.Join(restarts, "; ")))
 	}
 	return problems
 }
