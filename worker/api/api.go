@@ -44,7 +44,7 @@ type HostFacts struct {
 	SignedBy string   `json:"signed_by,omitempty"`
 	// Lean is true if the host can accept a tree with only workload.LeanNeed free.
 	Lean bool `json:"lean,omitempty"`
-	// Bridges is true if the host can move a set whose members talk over a bridge of containers.
+	// Bridges is always true: a leader of protocol.Previous moves no set of containers to a host without it.
 	Bridges bool `json:"bridges,omitempty"`
 	// Pods is true if the host is set up to take the pods of Kubernetes.
 	Pods bool `json:"pods,omitempty"`

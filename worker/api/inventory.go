@@ -40,8 +40,7 @@ type Inventory struct {
 	KeepStopped []int `json:"keep_stopped,omitempty"`
 	// Started is Status.Started, which a live move keeps.
 	Started time.Time `json:"started,omitzero"`
-	// Format is the newest format that the source reads and writes (protocol.Current); 0 is the first release, which
-	// compares no file's content.
+	// Format is the source's protocol.Current.
 	Format int `json:"format,omitempty"`
 	// Carried are the directories of the volumes that are carried, by their path on the host.
 	Carried map[string]Origin `json:"carried,omitempty"`
@@ -56,13 +55,9 @@ type Inventory struct {
 	Packages map[string]string `json:"packages,omitempty"`
 	// Boots is true if the source starts Unit at boot. The target will then do the same.
 	Boots bool `json:"boots,omitempty"`
-	// Hardening lists the sandboxing settings of Unit. DeniesWriteExec is set for a tree with MemoryDenyWriteExecute=. It
-	// prevents a move to a target of an older release, which would drop the restriction.
+	// Hardening lists the sandboxing settings of Unit. DeniesWriteExec is set for a tree with MemoryDenyWriteExecute=.
 	Hardening       []string `json:"hardening,omitempty"`
 	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty"`
-	// ARM64Registers is set on arm64. It prevents a live move to a target of an older release, which would lose the
-	// registers that CRIU does not save, and what the injector puts back.
-	ARM64Registers bool `json:"arm64_registers,omitempty"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
 	Protected bool `json:"protected,omitempty"`
@@ -82,25 +77,17 @@ type Inventory struct {
 	Lends bool `json:"programs_that_are_lent,omitempty"`
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
 	OwnRoot bool `json:"own_root,omitempty"`
-	// MappedLocks and Semaphores prevent a move to a target of an older release, which would lose POSIX locks on files
-	// that their holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
-	MappedLocks bool `json:"locks_on_mapped_files,omitempty"`
-	Semaphores  bool `json:"eventfd_semaphores,omitempty"`
 	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
 	Mounts []string `json:"mounts,omitempty"`
-	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew. CutsServices
-	// prevents a move to a target of an older release, which cannot restore the tree without their connections and
-	// caches.
+	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew.
 	HostServices []string `json:"host_services,omitempty"`
-	CutsServices bool     `json:"connections_to_host_services,omitempty"`
 	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".
 	Terminals []string `json:"terminals,omitempty"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
 	Found []FoundVolume `json:"found,omitempty"`
 	// Configuration is nil if the workload uses no configuration files of its host.
 	Configuration *Configuration `json:"configuration,omitempty"`
-	// Attached outlines the workload's start files and jobs, as an attached.Bundle in JSON. Jobs names the jobs, and prevents
-	// a move to a target of an older release, on which they would not run.
+	// Attached outlines the workload's start files and jobs, as an attached.Bundle in JSON. Jobs names the jobs.
 	Attached []byte   `json:"attached,omitempty"`
 	Jobs     []string `json:"jobs_that_follow,omitempty"`
 	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
@@ -122,14 +109,15 @@ type Inventory struct {
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty"`
 	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as
-	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
-	Network         []byte   `json:"network,omitempty"`
-	NetworkSettings []string `json:"network_settings,omitempty"`
+	// a netstate.State in JSON.
+	Network []byte `json:"network,omitempty"`
 	// OwnListeners are the listeners in the tree's own network namespace. ColdFindings are the source's findings that
 	// apply only to a cold move. Cold is true if this inventory is the result of ForCold.
 	OwnListeners []Listener `json:"own_listeners,omitempty"`
 	ColdFindings []Finding  `json:"cold_findings,omitempty"`
 	Cold         bool       `json:"cold,omitempty"`
+
+	ReleaseMarks
 }
 
 // UnitOutline describes a service's unit on its source.
@@ -202,8 +190,7 @@ type File struct {
 	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
 	Program bool `json:"program,omitempty"`
 	Bound   bool `json:"bound,omitempty"`
-	// Lent has the meaning of Program, for an adopted tree. It is a separate field because a target of an older release
-	// does not know that an adopted tree can bring its programs.
+	// Lent has the meaning of Program, for an adopted tree.
 	Lent bool `json:"lent,omitempty"`
 	// InPoints is true if the tree's checkpoints and restore points have a copy of the file.
 	InPoints bool `json:"in_points,omitempty"`

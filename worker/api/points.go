@@ -82,7 +82,7 @@ type Point struct {
 	Hold uint64 `json:"hold,omitempty"`
 	// Resume, given to Worker.Restore in place of Dir, restores the connections too. Only a host's newest point has it.
 	Resume string `json:"resume,omitempty"`
-	// Number orders the points of one epoch. It is 0 if the source or the storing host has an older release.
+	// Number orders the points of one epoch. It is 0 in the points of old releases.
 	Number uint64 `json:"number,omitempty"`
 	// Sealed says that the point's names, sizes, attributes and holes are authenticated, and that stale or swapped blocks
 	// are noticed. Otherwise only the content of each block is, and that only if the point is encrypted.
@@ -98,10 +98,10 @@ type Point struct {
 	Line  migration.Epoch `json:"line,omitempty"`
 	// Branch is the Protection.Branch under which the point was taken.
 	Branch time.Time `json:"branch,omitzero"`
-	// KeyID names the key that encrypts it. It is "" if the point is plain, or the storing host has an older release.
+	// KeyID names the key that encrypts it. It is "" if the point is plain, or of an old release.
 	KeyID string `json:"key_id,omitempty"`
-	// Started is when the tree was started. It tells the trees of an epoch apart, and a live move keeps it. It is zero if
-	// the source or the storing host has an older release.
+	// Started is when the tree was started. It tells the trees of an epoch apart, and a live move keeps it. It is zero in
+	// the points of old releases.
 	Started time.Time `json:"started,omitzero"`
 	// Until is set in the last point of an earlier tree or epoch. The point is kept at least until this time.
 	Until time.Time `json:"until,omitzero"`

@@ -29,7 +29,7 @@ type Heart struct {
 	To *Coordinators
 
 	level  int           // the cluster's, once a leader of this release has said it
-	pulses bool          // the leader accepts pulses, which carry only changes
+	pulses bool          // a heartbeat was accepted, so pulses follow, which carry only changes
 	base   uint64        // the ID of the last accepted pulse, or 0
 	said   api.Heartbeat // the state as of that pulse
 }
@@ -85,7 +85,7 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 		}
 	}
 	reply, err := c.Heartbeat(ctx, hb)
-	h.pulses = reply.Pulses
+	h.pulses = err == nil
 	return reply, err
 }
 

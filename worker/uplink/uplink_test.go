@@ -16,22 +16,22 @@ import (
 // coordinator notes how it is told.
 type coordinator struct {
 	api.Coordinator
-	err   error
-	older bool
-	base  uint64
-	told  []string
+	err           error
+	refusesPulses bool
+	base          uint64
+	told          []string
 }
 
 func (c *coordinator) Heartbeat(context.Context, api.Heartbeat) (api.HeartbeatReply, error) {
 	c.told = append(c.told, "heartbeat")
-	return api.HeartbeatReply{Pulses: !c.older && c.err == nil}, c.err
+	return api.HeartbeatReply{}, c.err
 }
 
 func (c *coordinator) Pulse(_ context.Context, p api.Pulse) (api.PulseReply, error) {
 	c.told = append(c.told, map[bool]string{true: "changes", false: "whole"}[p.Facts == nil && p.Workloads == nil])
 	switch {
-	case c.older:
-		return api.PulseReply{}, errs.New(errs.NotFound, "no such route")
+	case c.refusesPulses:
+		return api.PulseReply{}, errs.New(errs.NotFound, "no such member")
 	case p.Base != 0 && p.Base != c.base:
 		return api.PulseReply{Again: true}, c.err
 	}
@@ -95,9 +95,9 @@ func TestAHeartSaysAsLittleAsTheLeaderNeeds(t *testing.T) {
 	says("changes")
 	c.base = 0 // another leader
 	says("changes whole")
-	c.older = true
+	c.refusesPulses = true
 	says("changes heartbeat")
-	says("heartbeat")
+	says("whole heartbeat")
 }
 
 func TestBeatsThatFailComeLessOftenAndApart(t *testing.T) {

@@ -32,7 +32,6 @@
 //
 //   - The source lacks Linux 6.1 with BTF, may not load BPF programs, or has SELinux.
 //   - The dump is not lazy ([drover/engine/criu]), as for a checkpoint.
-//   - The source's keeper is of release 0.3.0 or earlier.
 //
 // # Options
 //

@@ -7,7 +7,6 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -79,7 +78,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	memory.Measure(tree)
 	memory.CheckReservations(tree)
 	descriptors.CheckTailCommands(tree)
-	tree.Inv.ARM64Registers = calls.LosesRegisters
+	tree.Inv.NeedsPrevious = true
 	if err := in.files.Digest(ctx, d.Digests); err != nil {
 		return errs.Wrap(err, "read the files of service %s", w.Name)
 	}

@@ -39,7 +39,7 @@ type Frozen struct {
 // Held is the journal data for a held target tree.
 type Held struct {
 	Pid    int    `json:"pid"`
-	Digest string `json:"digest,omitempty"` // of the received stream; older workers omit it
+	Digest string `json:"digest,omitempty"` // of the received stream
 	// At and Uptime are the host's two clocks when the tree was held. Whatever it writes is stamped later. Workers before
 	// format 10 omit them.
 	At     time.Time     `json:"at,omitzero"`

@@ -58,7 +58,6 @@ func (src *Locks) NoteDescriptor(p *base.Process, fd, path, info string) {
 	number, _ := strconv.Atoi(fd)                                                  // /proc has only numbers there
 	switch is, err := kernelstate.IsSemaphore(p.Pid, number, proc.Fields(info)); { // other errors mean that it was closed
 	case is:
-		src.tree.Inv.Semaphores = true
 		src.tree.NeedsInjection(p.Owns("an eventfd semaphore"))
 	case errors.Is(err, kernelstate.ErrUnreadable):
 		src.unread = append(src.unread, p.Owns(err.Error()))
@@ -69,7 +68,6 @@ func (src *Locks) NoteDescriptor(p *base.Process, fd, path, info string) {
 // repairs it. Call it after NoteDescriptor has seen all of the process's descriptors.
 func (src *Locks) NoteMapping(p *base.Process, path string) {
 	if src.posix[lockedFile{p.Pid, path}] {
-		src.tree.Inv.MappedLocks = true
 		src.tree.NeedsInjection(p.Owns("its locks on " + path))
 	}
 }

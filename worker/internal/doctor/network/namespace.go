@@ -24,10 +24,7 @@ const mostOutline = 1 << 20
 func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 	f := &tree.Findings
 	pids := tree.Pids()
-	multicast, err := sockets.ReadMulticast(pids)
-	if len(multicast) > 0 {
-		tree.Inv.NetworkSettings = append(tree.Inv.NetworkSettings, "multicast groups and options")
-	}
+	_, err := sockets.ReadMulticast(pids) // it refuses the groups that cannot move
 	if len(tuns) > 0 && !tree.Inv.OwnNetNS {
 		f.Refuse(networkCheck, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
 			"a tun device in the host's network cannot move: %s", base.Who(tuns))
@@ -59,13 +56,9 @@ func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 // carriedNetwork rebuilds, as a trial, what the workload has added to its network namespace. It puts a description into
 // the inventory, so that the target can make the same trial.
 func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own netip.Addr) error {
-	tuned, err := s.Tuned()
-	if len(tuned) > 0 && !tree.Spec.IsContainer() { // its manager sets some on every host
-		tree.Inv.NetworkSettings = append(tree.Inv.NetworkSettings, "sysctls")
-	}
 	added := s.Added(own)
-	if err != nil || len(added) == 0 {
-		return err
+	if len(added) == 0 {
+		return nil
 	}
 	if _, err := s.Try(); err != nil {
 		f.Refuse(networkCheck, netstate.Unstick, "its network cannot be made again: %v", err)

@@ -13,7 +13,6 @@ import (
 // NoteUse records that the tree talks to a well-known daemon of its host. A move cuts that connection, and the tree
 // connects to the target's daemon instead.
 func NoteUse(tree *base.Tree, s external.Service) {
-	tree.Inv.CutsServices = true
 	if !slices.Contains(tree.Inv.HostServices, s.Name) && Provides(s) {
 		tree.Inv.HostServices = append(tree.Inv.HostServices, s.Name)
 	}

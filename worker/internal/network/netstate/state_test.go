@@ -101,9 +101,8 @@ func carry(t testing.TB, s *State, path string) {
 
 func TestANewNamespaceHasNothingOfItsOwnEvenBehindAFence(t *testing.T) {
 	s := read(t, newNamespace(t, true, nil))
-	tuned, err := s.Tuned()
-	if added := s.Added(own.Addr()); err != nil || len(added)+len(tuned)+len(s.Stuck) > 0 {
-		t.Errorf("added %v, tuned %v, stuck %v, %v", added, tuned, s.Stuck, err)
+	if added := s.Added(own.Addr()); len(added)+len(s.Stuck) > 0 {
+		t.Errorf("added %v, stuck %v", added, s.Stuck)
 	}
 }
 

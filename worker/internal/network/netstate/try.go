@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -99,24 +98,6 @@ func (s *State) Added(own netip.Addr) (kinds []string) {
 	}))
 	note("neighbours", len(s.Routing["neighbours"])+len(s.Routing["proxies"]) > 0)
 	return kinds
-}
-
-// usualSysctls are those of a new namespace on this host.
-var usualSysctls = sync.OnceValues(func() (all sysctls, err error) {
-	err = inScratch(func() (err error) { all, err = readSysctls(); return err })
-	return all, err
-})
-
-// Tuned names the sysctls that differ from those of a new namespace on this host.
-func (s *State) Tuned() (names []string, err error) {
-	usual, err := usualSysctls()
-	for _, d := range usual.differences(s.Sysctls) {
-		if d.name != "tcp_max_syn_backlog" && d.name != "tcp_max_tw_buckets" { // they follow the size of its table of connections
-			names = append(names, d.String())
-		}
-	}
-	slices.Sort(names)
-	return names, err
 }
 
 // Outline returns what another host needs for Try. It leaves out what may be large or secret: sysctls, the elements of

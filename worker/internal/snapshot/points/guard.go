@@ -258,9 +258,6 @@ func (g *Guard) Suspend(name string) (resume func()) {
 	}
 }
 
-// Pause is Suspend for a few seconds. It is a released name.
-func (g *Guard) Pause(name string) { g.Suspend(name)() }
-
 // Status returns the status of a workload's points, or nil if none are taken.
 func (g *Guard) Status(name string) *workload.Points {
 	g.mu.Lock()
