@@ -161,6 +161,8 @@ type Options struct {
 	// neither.
 	SetAddresses []netip.Addr `json:"-"`
 	SetPeers     []netip.Addr `json:"-"`
+	// WriteLeases is unused: an engine finds them by itself. It is known so that requests of protocol.Previous decode.
+	WriteLeases bool `json:"write_leases,omitempty"`
 	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds
 	// them by itself.
 	IPCState bool `json:"message_queues_or_creators,omitempty"`

@@ -10,7 +10,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/network/netstate"
-	"drover/worker/internal/network/sockets"
 )
 
 const networkCheck = "network"
@@ -24,13 +23,12 @@ const mostOutline = 1 << 20
 func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 	f := &tree.Findings
 	pids := tree.Pids()
-	_, err := sockets.ReadMulticast(pids) // it refuses the groups that cannot move
 	if len(tuns) > 0 && !tree.Inv.OwnNetNS {
 		f.Refuse(networkCheck, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
 			"a tun device in the host's network cannot move: %s", base.Who(tuns))
 	}
-	if t := tree.Spec.Traits(); err != nil || !tree.Inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && !tree.Spec.IsContainer() { // CRIU dumps any other namespace
-		return err
+	if t := tree.Spec.Traits(); !tree.Inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && !tree.Spec.IsContainer() { // CRIU dumps any other namespace
+		return nil
 	}
 	var own netip.Addr
 	if address, ok := base.PrefixOf(tree.Spec); ok && !tree.Spec.IsContainer() {
@@ -65,9 +63,11 @@ func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own ne
 		return nil
 	}
 	f.OK(networkCheck, "its own %s come along", strings.Join(added, ", "))
-	if tree.Inv.Network, err = json.Marshal(s.Outline()); len(tree.Inv.Network) > mostOutline {
-		tree.Inv.Network = []byte("{}")
+	outline, err := json.Marshal(s.Outline())
+	if len(outline) > mostOutline {
+		outline = []byte("{}")
 	}
+	tree.Inv.Network = outline
 	return err
 }
 
