@@ -27,6 +27,6 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		}
 		return forPrevious(v.(Change))
 	}, "Spec.accepted", "Operator.logs", "Lease.guarantors", "LeaseReissue.guarantors", "Expiry.revoked",
-		"Warning.decision", // a plan's warnings are shown, and never recorded
+		"Warning.decision", "Warning.code", "Warning.member", // a plan's warnings are shown, and never recorded
 	)
 }
