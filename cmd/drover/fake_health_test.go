@@ -67,6 +67,9 @@ func (f *fake) Overview(ctx context.Context, q api.OverviewQuery) (o api.Overvie
 		o.Workloads = append(o.Workloads, api.WorkloadRow{Name: fmt.Sprintf("job-%059d", i), Host: "alpha"})
 	}
 	o.Workloads = slices.DeleteFunc(o.Workloads, func(w api.WorkloadRow) bool { return !strings.Contains(w.Name, q.Match) })
+	if q.About.Name != "" {
+		o.Details = &api.Details{Members: []api.WorkloadRow{{Name: q.About.Name}}}
+	}
 	o.Matched = api.RowCounts{Hosts: 1, Moves: 1, Plans: 1, Workloads: len(o.Workloads)}
 	if q.Rows != api.AllRows {
 		o.Workloads = o.Workloads[:min(len(o.Workloads), max(q.Rows, api.DefaultRows))]
