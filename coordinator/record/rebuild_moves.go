@@ -12,6 +12,7 @@ import (
 )
 
 // NoteReconstructed is the note of the last transition that a rebuild or a takeover has written for a migration.
+// Records have it as a mark, so it must not change.
 const NoteReconstructed = "reconstructed from what the hosts had done"
 
 // Reconstructed reports whether a rebuild or a takeover has recorded m. The lost record may have ended its probation,

@@ -135,7 +135,8 @@ func (t Step) ofOtherMembers(s *State, m Migration) (steps []Step, waits bool) {
 	return steps, false
 }
 
-// WithSet is the note of a verdict that a migration has got because of another member of its set.
+// WithSet is the note of a verdict that a migration has got because of another member of its set. Records have it as
+// a mark, so it must not change.
 const WithSet = "with its set"
 
 // passes records that a migration's target has survived probation. Probation ends once all members of its set have.

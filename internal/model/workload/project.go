@@ -20,7 +20,8 @@ func (s Status) ProjectName() string {
 }
 
 // CarriedByProject is the End.Detail of a member that did not run when its compose project changed hosts. No host has a
-// record of such a workload: the running members carry its container and volumes.
+// record of such a workload: the running members carry its container and volumes. Records have it as a mark, so it must
+// not change.
 const CarriedByProject = "its compose project carries it"
 
 // IsCarried reports whether the end has the detail CarriedByProject. e may be nil.

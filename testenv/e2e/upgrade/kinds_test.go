@@ -93,7 +93,7 @@ docker compose up -d`,
 	install: unitWithData("front", "{port}", "127.0.0.1:1{port}", "") + unitWithData("back", "1{port}", "", ""),
 	start:   "systemctl enable --now front back", again: "systemctl start front back",
 	manage: `drover adopt front --host {host} --unit front --address {ip}/24 --label drover/set=set
-		drover adopt back --host {host} --unit back --label drover/set=set`,
+		drover adopt back --host {host} --unit back --label drover/set=set --label drover/leave-clients=yes`,
 	protectedSince: v030, protection: "--with back",
 }, {
 	name: "podman", since: v020, extra: "podman", start: "podman" + runContainer + "--ip 10.88.5.1 tally " + inContainer,
