@@ -24,7 +24,7 @@ var pointBreakages = []breakage{
 	{"points: the last of an epoch goes with the next one's first", []edit{{pointStores, "case kept.Epoch == w.Epoch:", "case true:"}}, ""},
 	{"points: a store overwrites the last of an epoch", []edit{{"worker/internal/snapshot/points/epochs.go", "if !ends {", "if true || !ends {"}},
 		"./worker/internal/snapshot/points -run LastPoint"},
-	{"points: a host gets them before it is recorded", []edit{{pointOrders, "if v.Unrecorded || w.Points.Names(", "if true || w.Points.Names("}}, ""},
+	{"points: a host gets them before it is recorded", []edit{{pointOrders, "if w.Points.Names(", "if true || w.Points.Names("}}, ""},
 	{"points: the record keeps no host of an earlier order", []edit{{pointRecord, "return slices.Contains(p.To, s.Host) })", "return true })"}},
 		"./coordinator/record -run Point"},
 	{"points: a recovery does not wait for a host of a later order", []edit{{newerPoints, "return theirs.After(p.Epoch, order) || ", "return "},

@@ -59,7 +59,10 @@ var oldFaults = []breakage{
 		{"worker/internal/workloads/follow/next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
 		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
-	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},
+	{"restore points hold no programs", []edit{
+		{wholePoints, "if !r.Spec.IsContainer() {", "if false {"},
+		{wholePoints, "\tm.Setup, m.Contents = ", "\tif true {\n\t\treturn nil\n\t}\n\tm.Setup, m.Contents = "},
+	},
 		scripted("job", "others-patched")}, // CRIU itself saves a program that was replaced on its own host
 	{"a stored point is never read", []edit{{"worker/internal/snapshot/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
 		drawn("job", "damaged-point|label.workload")},

@@ -26,9 +26,10 @@ func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said[0].Code, said[1].Code, said[2].Code = reason.NetworkOverlaps, reason.HostSilent, reason.StartFilesDiffer
 	said[3].Code, said[4].Code, said[5].Code = reason.ServiceDown, reason.ServiceStopped, reason.DiskFull
 	said[6].Code, said[7].Code = reason.VolumeMissing, reason.MountPending
+	said[8].Code = reason.KeeperTooOld
 	got := boundProblems(said)
-	if !reflect.DeepEqual(got[6:8], said[6:8]) {
-		t.Errorf("the problems of volumes became %+v", got[6:8])
+	if !reflect.DeepEqual(got[6:9], said[6:9]) {
+		t.Errorf("the problems of volumes and a keeper became %+v", got[6:9])
 	}
 	if !reflect.DeepEqual(got[3:6], said[3:6]) {
 		t.Errorf("the problems of a project and a disk became %+v", got[3:6])
