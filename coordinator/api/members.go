@@ -138,7 +138,7 @@ type HeartbeatReply struct {
 	Succeeded map[string]migration.Epoch `json:"succeeded,omitempty"`
 	// Level is the cluster's; see package protocol. A leader of protocol.Previous leaves it out.
 	Level int `json:"level,omitempty"`
-	// Pulses is always set: a worker of protocol.Previous sends none without it.
+	// Pulses tells a worker to send pulses from now on.
 	Pulses bool `json:"pulses,omitempty"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
 	Coordinators []string `json:"coordinators,omitempty"`

@@ -85,7 +85,7 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 		}
 	}
 	reply, err := c.Heartbeat(ctx, hb)
-	h.pulses = err == nil
+	h.pulses = reply.Pulses
 	return reply, err
 }
 

@@ -24,7 +24,7 @@ type coordinator struct {
 
 func (c *coordinator) Heartbeat(context.Context, api.Heartbeat) (api.HeartbeatReply, error) {
 	c.told = append(c.told, "heartbeat")
-	return api.HeartbeatReply{}, c.err
+	return api.HeartbeatReply{Pulses: c.err == nil}, c.err
 }
 
 func (c *coordinator) Pulse(_ context.Context, p api.Pulse) (api.PulseReply, error) {
