@@ -59,6 +59,11 @@ func (mb *Members) setLevel(ctx context.Context, level int) error {
 // While a coordinator of such a release answers, it is given the lead, so that leases go on being renewed. One that is
 // silent is not waited for: it stops when it meets the new level.
 func (mb *Members) AwaitPrevious(ctx context.Context) bool {
+	founded := false
+	mb.node.Read(func(s *record.State) { founded = s.Cluster != "" })
+	if !founded { // founding sets the level, and the first command may follow it at once
+		return true
+	}
 	lowest := min(protocol.Previous, mb.cfg.Protocol)
 	warned := false
 	for mb.node.Level() < lowest {
@@ -74,11 +79,6 @@ func (mb *Members) AwaitPrevious(ctx context.Context) bool {
 }
 
 func (mb *Members) leaveOldLevel(ctx context.Context) error {
-	founded := false
-	mb.node.Read(func(s *record.State) { founded = s.Cluster != "" })
-	if !founded { // founding sets the level
-		return nil
-	}
 	var refusal error
 	for _, c := range mb.states(ctx) {
 		if !c.Healthy || c.Reads >= protocol.Previous {
