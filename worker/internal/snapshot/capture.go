@@ -182,7 +182,7 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 
 // dump writes the images, and returns while the tree is held. What has changed since the last round is copied meanwhile.
 // frozen is called when the tree stands still.
-func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest, frozen func(at time.Time)) (engine.Hold, error) {
+func (c *capture) dump(ctx context.Context, req engine.DumpRequest, frozen func(at time.Time)) (engine.Hold, error) {
 	last := mirror.PassOptions{When: mirror.Still, Last: true}
 	req.AtFreeze = func(context.Context) error { // finish copying even if the dump fails: see Retry
 		frozen(time.Now()) // it may wait for the other writers of the files

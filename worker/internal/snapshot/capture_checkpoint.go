@@ -69,7 +69,7 @@ func (c *Checkpoint) Dump(ctx context.Context, options engine.Options, final mig
 		return nil, m, err
 	}
 	req := engine.DumpRequest{Tree: c.Record.Tree(), Options: m.Options, FinalState: final, Images: c.copies.File}
-	hold, err := c.dump(ctx, req, &m, func(time.Time) {})
+	hold, err := c.dump(ctx, req, func(time.Time) {})
 	if err != nil {
 		return nil, m, err
 	}

@@ -29,7 +29,7 @@ func (p *Points) dumpFull(ctx context.Context, req engine.DumpRequest, m *Manife
 		served <- errors.Join(err, sink.Close())
 	}()
 	req.Lazy, req.LazyShared, req.Pages = false, false, theirs
-	hold, err := p.dump(ctx, req, m, frozen)
+	hold, err := p.dump(ctx, req, frozen)
 	_ = unix.Shutdown(int(theirs.Fd()), unix.SHUT_RDWR) // a CRIU that has failed may still have it open
 	theirs.Close()
 	if failed := <-served; err == nil || !errors.Is(failed, io.ErrUnexpectedEOF) { // else it only shows the dump's end

@@ -99,7 +99,7 @@ func (p *Points) Dump(
 	req.Options.CarryTasks = req.Options.CarryConnections && !p.Host.CRIUTasks
 	m.Point = true
 	m.Options.ClosedTCP = true // the connections move on, so only a special restore resumes them
-	hold, err := p.dump(ctx, req, &m, frozen)
+	hold, err := p.dump(ctx, req, frozen)
 	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
 		if !p.warnedOfFull {
 			p.Host.Log.Warn("lazy dump refused; CRIU reads all memory for each restore point", "workload", r.Spec.Name, "reason", err)

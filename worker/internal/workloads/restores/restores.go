@@ -140,6 +140,7 @@ func (rs *Restorer) RestoreAs(
 		r.Place.Root = rs.Here.Store.Root(name)
 	}
 	var notes []string
+	var displaced string
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
 		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
 			return err
@@ -150,7 +151,9 @@ func (rs *Restorer) RestoreAs(
 		} else {
 			err = x.Run(ctx, r, u, final)
 		}
-		if notes = r.Notes; err != nil {
+		notes = r.Notes
+		displaced = r.Displaced
+		if err != nil {
 			x.Set.End(err) // before its files go
 			return err
 		}
@@ -164,7 +167,7 @@ func (rs *Restorer) RestoreAs(
 		rs.Follower.PutBackLocked(e, old, disarmed)
 		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
 		if old.Listed() && !m.Point { // a recovery has its own advice
-			err = withDisplaced(err, r.Displaced)
+			err = withDisplaced(err, displaced)
 		}
 		return workload.Status{}, err
 	}

@@ -218,7 +218,7 @@ func (rc *Reconciler) unlessBusy(ctx context.Context, r records.Record, f func(c
 	e := rc.Registry.Entry(r.Spec.Name)
 	unlock, busy := e.Lock(locking)
 	if busy != nil {
-		return nil //nolint:nilerr // the next call tries again
+		return nil // the next call tries again
 	}
 	defer unlock()
 	ctx, stop := context.WithTimeout(ctx, resources.EndTime)
