@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"syscall"
 	"time"
-
-	"errors"
 
 	"drover/client"
 	"drover/cmd/drover/internal/render"

@@ -25,7 +25,11 @@ func Bounded(err error) error {
 	if len(err.Error()) <= maxText && len(NextOf(err)) <= maxText {
 		return err
 	}
-	return &Error{Kind: KindOf(err), Msg: shorten(err.Error()), Next: shorten(NextOf(err)), Causes: CausesOf(err)}
+	causes := CausesOf(err)
+	for i := range causes {
+		causes[i].About = shorten(causes[i].About)
+	}
+	return &Error{Kind: KindOf(err), Msg: shorten(err.Error()), Next: shorten(NextOf(err)), Causes: causes}
 }
 
 func shorten(text string) string {
