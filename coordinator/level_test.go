@@ -139,6 +139,9 @@ func TestAHostBelowTheLevelIsHeardButGetsNoOrders(t *testing.T) {
 				t.Errorf("%s is %s: %+v", h.Name, h.State, h.Reasons)
 			}
 		}
+		if why := reason.Find(must(c.any().Cluster(ctx))(t).Reasons, reason.OlderRelease); !strings.Contains(why.Text, "host beta: too old") {
+			t.Errorf("the status says %+v", why)
+		}
 		c.succeeds(must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))(t), nil)
 		if w := must(c.any().Workload(ctx, "redis"))(t); w.Owner != "gamma" {
 			t.Errorf("the drain has chosen %s", w.Owner)

@@ -55,7 +55,13 @@ func (a *app) cmdClusterRecoveryKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		apart = apart && before.Format > protocol.Previous // such a record cannot say so
+		if apart && before.Format == protocol.Previous { // such a record cannot say so
+			if before.RecoveryKey == public {
+				return errs.New(errs.Conflict, "where the recovery key is kept can be recorded once all coordinators and hosts are upgraded").
+					WithNext("upgrade those that drover status names, and repeat the command")
+			}
+			apart = false
+		}
 		if err := c.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: public, Replace: replace, Apart: apart}); err != nil {
 			if kind := errs.KindOf(err); made && (kind == errs.Conflict || kind == errs.Forbidden) { // else the record may have it
 				os.Remove(file)

@@ -131,6 +131,9 @@ func (mb *Members) olderMembers(coordinators []api.CoordinatorState, facts Facts
 	}
 	const until = "what is new can be used once all coordinators and hosts are upgraded"
 	switch {
+	case len(older) > 0 && !heldBack:
+		why := reason.New(reason.OlderRelease, "%s: too old for this cluster; no orders go there", base.Listed(older))
+		return []reason.Reason{why.WithCommand("install the release that the others run")}
 	case len(older) > 0:
 		why := reason.New(reason.OlderRelease, "%s: an older release than the others'; %s", base.Listed(older), until)
 		return []reason.Reason{why.WithCommand("install the release that the others run")}

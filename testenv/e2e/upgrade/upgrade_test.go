@@ -38,6 +38,8 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 	f.restart(t, "vesta", present)
 	f.waitsFor(t, "host alpha")
 	f.refuses(t, errs.Conflict, "update a --accept stays:/srv/x", "all coordinators and hosts")
+	fixture.Sh(t, f.Coordinators[0].Host, "mv ~/.config/drover/recovery.key /srv")
+	f.refuses(t, errs.Conflict, "cluster recovery-key "+string(f.status(t).RecoveryKey), "all coordinators and hosts")
 	f.restart(t, "pallas", f.old) // the way back stays open
 	f.restart(t, "pallas", present)
 
