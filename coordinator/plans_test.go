@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/plan"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
@@ -82,7 +81,7 @@ func TestPlansThatBeginAtOnceKeepToEachHostsLimit(t *testing.T) {
 		}
 		begun.Wait()
 		for i := range drains {
-			if p := c.ends(plan.DrainName(fmt.Sprintf("old-%d", i))); p.State != api.PlanDone {
+			if p := c.ends(fmt.Sprintf("drain-old-%d", i)); p.State != api.PlanDone {
 				t.Errorf("%s ended %s: %+v", p.Spec.Name, p.State, p.Items)
 			}
 		}

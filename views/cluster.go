@@ -24,11 +24,6 @@ func NewCluster(addresses []string, reach func(address string) api.Coordinator) 
 	return &Cluster{client.NewFinder(addresses, reach)}
 }
 
-// Transient reports whether an error may go away by itself.
-//
-// Deprecated: Use client.Transient.
-func Transient(err error) bool { return client.Transient(err) }
-
 // Snapshot is the whole fleet at one time.
 type Snapshot struct {
 	api.Overview

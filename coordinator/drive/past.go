@@ -15,13 +15,6 @@ const (
 	leastWitnesses = 3
 )
 
-// Past returns the measured and expected times of the latest recorded moves from source to target, newest first.
-//
-// Deprecated: it lets one workload's error correct another's prediction. Use PastOf.
-func Past(s *record.State, source, target string) []workerapi.PastMove {
-	return timesOf(latest(s, func(m record.Migration) bool { return live(m) && m.Source == source && m.Target == target }))
-}
-
 // PastOf returns the live moves that correct the prediction for a workload, newest first: its own between these hosts,
 // else its own anywhere, else the last of each other workload from source to target, if there are several.
 func PastOf(s *record.State, workload, source, target string) []workerapi.PastMove {

@@ -176,7 +176,7 @@ func (w *model) ends(state api.PlanState, code, hosts string) {
 func TestWavesKeepTheMajorityAndTheNextOneIsCordonedAhead(t *testing.T) {
 	w := newModel(t, 7, api.MaintenanceSpec{AtOnce: 2})
 	w.must(record.HostCordon{Name: "h6", On: true})
-	forecast := Forecast(w.m(), w.facts().Quorum)
+	forecast := Forecast(w.m(), w.facts().Quorum, Staying{})
 	w.waitsFor(reason.WaitsForPlan)
 	w.stands("0c 0 0 0c 0 0 0c")
 	w.reaches(0, api.StepRebooting)
@@ -370,7 +370,7 @@ func TestAWaveTakesNoMoreMembersDownThanTheirGroupAllows(t *testing.T) {
 	for host, members := range []int{3, 1, 1, 1, 1, 1} {
 		f.Staying.On["h"+strconv.Itoa(host)] = map[string]int{"db": members}
 	}
-	for i, h := range ForecastWith(w.m(), f.Quorum, f.Staying).Hosts {
+	for i, h := range Forecast(w.m(), f.Quorum, f.Staying).Hosts {
 		if want := []int{1, 2, 2, 3, 3, 4}[i]; h.Wave != want {
 			t.Errorf("%s is in wave %d, not %d", h.Name, h.Wave, want)
 		}

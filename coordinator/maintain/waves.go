@@ -43,11 +43,9 @@ func forMajority(costs string) reason.Reason {
 	return reason.New(reason.WaitsForMajority, "%s", costs).WithCommand("drover status says which coordinators answer")
 }
 
-// Forecast returns a new maintenance with the wave that each host has if all hosts and coordinators are up in time.
-func Forecast(m api.Maintenance, q Quorum) api.Maintenance { return ForecastWith(m, q, Staying{}) }
-
-// ForecastWith is Forecast for hosts with workloads that stay. It expects other maintenances to be out of the way.
-func ForecastWith(m api.Maintenance, q Quorum, s Staying) api.Maintenance {
+// Forecast returns a new maintenance with the wave that each host has if all hosts and coordinators are up in time. It
+// expects other maintenances to be out of the way.
+func Forecast(m api.Maintenance, q Quorum, s Staying) api.Maintenance {
 	s.Elsewhere = nil
 	d := newDecider(m, Facts{Hosts: map[string]Host{}, Staying: s})
 	for _, h := range m.Hosts {

@@ -132,7 +132,7 @@ func TestARejectionHasItsCode(t *testing.T) {
 			t.Errorf("got %+v, want %s", not, c.want)
 		}
 	}
-	if r, ok := Fit(host("beta", gib), Question{Only: []string{"gamma"}}); ok || r.Code != reason.NoHostFits {
+	if r, ok := fitOn(host("beta", gib), Question{Only: []string{"gamma"}}); ok || r.Code != reason.NoHostFits {
 		t.Errorf("a host that was not named: %+v", r)
 	}
 	if _, not := choose([]api.Host{gone}, asked{}); !not[0].Since.Equal(since) || not[0].Command != "see" || not[0].String() != "beta: it is silent" {
@@ -141,16 +141,16 @@ func TestARejectionHasItsCode(t *testing.T) {
 }
 
 func TestAPersonMayNameACordonedHostButNoneThatCannotTakeIt(t *testing.T) {
-	if r, ok := Fit(host("beta", gib, cordoned), Question{}); !ok {
+	if r, ok := fitOn(host("beta", gib, cordoned), Question{}); !ok {
 		t.Errorf("refused: %v", r)
 	}
-	if r, ok := Fit(host("beta", gib, unheard), Question{}); ok || !r.Passing {
+	if r, ok := fitOn(host("beta", gib, unheard), Question{}); ok || !r.Passing {
 		t.Errorf("a host that a new leader has not heard of yet: ok %v, %+v", ok, r)
 	}
-	if r, ok := Fit(host("beta", gib, silent), Question{}); ok || !r.Passing {
+	if r, ok := fitOn(host("beta", gib, silent), Question{}); ok || !r.Passing {
 		t.Errorf("a silent host: ok %v, %+v", ok, r)
 	}
-	if r, ok := Fit(host("beta", gib), Question{Memory: 2 * gib}); ok || r.Passing || !strings.Contains(r.Text, "2048 MiB needed") {
+	if r, ok := fitOn(host("beta", gib), Question{Memory: 2 * gib}); ok || r.Passing || !strings.Contains(r.Text, "2048 MiB needed") {
 		t.Errorf("too little memory: ok %v, %+v", ok, r)
 	}
 }
@@ -180,3 +180,6 @@ func TestTheAnswerDoesNotDependOnTheOrderOfHostsAndAlwaysFits(t *testing.T) {
 		}
 	})
 }
+
+// fitOn calls Host.Fit for a host without bookkeeping.
+func fitOn(h api.Host, q Question) (Rejection, bool) { return (&Host{Host: &h}).Fit(q) }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"drover/coordinator/api"
 	"drover/engine"
 	"drover/internal/model/reason"
 )
@@ -100,9 +99,6 @@ func (h *Host) Fit(q Question) (r Rejection, ok bool) {
 	f := named.fit(&q)
 	return Rejection{h.Name, h.why(f, &q), h.transient(f, &q)}, f <= fitsLean
 }
-
-// Fit calls Host.Fit for a host without bookkeeping.
-func Fit(h api.Host, q Question) (r Rejection, ok bool) { return (&Host{Host: &h}).Fit(q) }
 
 func (h *Host) transient(f fit, q *Question) bool {
 	switch f {

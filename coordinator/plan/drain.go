@@ -40,9 +40,6 @@ func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
 	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
 
-// DrainName returns the usual name of a host's drain plan. See NameAmong for the others.
-func DrainName(host string) string { return nameFor("drain", []string{host}) }
-
 // NameAmong names a new drain. The same hosts can have one drain of each timing: now, once at a later time, and by
 // cron. The first is called drain-HOST, and the others drain-now-HOST, drain-once-HOST and drain-cron-HOST. If a plan
 // is in the new drain's way, NameAmong returns that plan's name, so that the record refuses the drain.

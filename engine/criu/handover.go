@@ -142,7 +142,8 @@ func (d *dump) interceptDetach(s *interceptor) {
 	s.detaches = func() { _ = d.handover.hold() } // the tree runs on at any rate
 }
 
-// Undo is like the function Undo, and also lets the system calls go on that the dump has interrupted.
+// Undo resumes a tree after an abandoned dump: CRIU and its caller died at any point, or CRIU rolled back only its own
+// part. It lets the system calls go on that the dump has interrupted. images is the dump's directory. Undo is idempotent.
 func (e *Engine) Undo(t engine.Tree, images string) error {
 	return undo(t, images, func() error {
 		if !freezer.Frozen(t.Cgroup) {

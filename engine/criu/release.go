@@ -40,10 +40,6 @@ func release(t engine.Tree, lock string, thaw func() error) error {
 	return errs.WrapAs(errs.Failed, err, "let pid %d run", t.Pid)
 }
 
-// Undo resumes a tree after an abandoned dump: CRIU and its caller died at any point, or CRIU rolled back only its own
-// part. images is the dump's directory. Undo is idempotent.
-func Undo(t engine.Tree, images string) error { return undo(t, images, onlyThaw(t)) }
-
 func onlyThaw(t engine.Tree) func() error { return func() error { return setFrozen(t.Cgroup, false) } }
 
 func undo(t engine.Tree, images string, thaw func() error) error {

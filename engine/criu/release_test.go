@@ -30,7 +30,7 @@ func TestTheLockOfADumpIsNamedByItsLog(t *testing.T) {
 
 // A tree that no CRIU has begun to dump is left as it is, and with it the locks of others in its network.
 func TestNothingIsUndoneOfADumpThatDidNotBegin(t *testing.T) {
-	if err := Undo(engine.Tree{Pid: os.Getpid()}, t.TempDir()); err != nil {
+	if err := New(Config{}).Undo(engine.Tree{Pid: os.Getpid()}, t.TempDir()); err != nil {
 		t.Error(err)
 	}
 }

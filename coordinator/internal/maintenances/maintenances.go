@@ -74,7 +74,7 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	forecast := all[len(all)-1]
 	var staying maintain.Staying
 	ms.node.Read(func(s *record.State) { staying = stayingOf(s, forecast) })
-	forecast = maintain.ForecastWith(forecast, q, staying)
+	forecast = maintain.Forecast(forecast, q, staying)
 	if ms.node.Read(func(s *record.State) { err = ms.drainable(s, forecast) }); err != nil {
 		return api.Maintenance{}, err
 	}

@@ -14,7 +14,6 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
-	workerapi "drover/worker/api"
 )
 
 // Moves is a leader's migrations.
@@ -37,7 +36,7 @@ type Moves struct {
 // New returns the Moves for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle) *Moves {
 	mv := &Moves{node: n, members: mb, fleet: f, status: v, lifecycle: l, Projects: noProjects{}}
-	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, driveHosts{f}, n.Self(), n.Log)
+	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, f, n.Self(), n.Log)
 	return mv
 }
 
@@ -66,8 +65,3 @@ func (r refreshingLog) Propose(ctx context.Context, by string, change record.Cha
 	}
 	return r.Log.Propose(ctx, by, change)
 }
-
-// driveHosts adapts the fleet to drive.Hosts, a released interface that cannot name workerapi.Calls.
-type driveHosts struct{ *fleet.Fleet }
-
-func (d driveHosts) Worker(h record.Host) workerapi.Worker { return d.Fleet.Worker(h) }

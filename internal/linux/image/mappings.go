@@ -93,15 +93,9 @@ func appendPages(to []Range, start, end uint64) []Range {
 	return append(to, Range{start &^ (PageSize - 1), (end + PageSize - 1) &^ (PageSize - 1)})
 }
 
-// ForkAdvised returns a process's mappings with MADV_DONTFORK or MADV_WIPEONFORK, which a child does not inherit
-// unchanged. pid is in the tree's pid namespace.
-func ForkAdvised(dir string, pid uint64) (all []Range, err error) {
-	mappings, err := readMappings(dir, pid)
-	return appendForkAdvised(nil, mappings), err
-}
-
 // NeededAtOnce returns the memory of a process that a userfaultfd cannot supply on demand. The ranges may overlap.
-//   - The mappings of ForkAdvised: a userfaultfd does not report how a child's copy differs from the parent's.
+//   - The mappings with MADV_DONTFORK or MADV_WIPEONFORK: a userfaultfd does not report how a child's copy differs
+//     from the parent's.
 //   - The arguments and the environment: a read of /proc/PID/cmdline or environ does not wait for a missing page.
 func NeededAtOnce(dir string, pid uint64) ([]Range, error) {
 	mappings, arguments, err := readMM(dir, pid)

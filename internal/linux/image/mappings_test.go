@@ -35,7 +35,4 @@ func TestArgumentsEnvironmentAndForkAdviceAreNeededAtOnce(t *testing.T) {
 	if got, err := NeededAtOnce(dir, 7); err != nil || !slices.Equal(got, []Range{{0x7000, 0x9000}, {0x8000, 0xa000}, advised}) {
 		t.Errorf("needed at once: %x, %v", got, err)
 	}
-	if got, err := ForkAdvised(dir, 7); err != nil || !slices.Equal(got, []Range{advised}) {
-		t.Errorf("with fork advice: %x, %v", got, err)
-	}
 }
