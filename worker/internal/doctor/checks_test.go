@@ -97,8 +97,8 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"it is the source", nothing, func(p *target) { p.machine.Facts.Name = "alpha" }, "name", "on this host already", "another target"},
 		{"a namesake lives here", nothing, func(p *target) { p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Running}} }, "name", "is running here", "drover rm redis"},
 		{"no CRIU", nothing, func(p *target) { p.machine.Facts.Engine.Version = "" }, "criu", "no working CRIU", "install CRIU 4.2.1"},
-		{"a CRIU too old", nothing, func(p *target) { p.machine.Facts.Engine.Unfit = "CRIU 3.17.1 at /usr/sbin/criu is too old" }, "criu", "3.17.1", "install CRIU 4.2"},
-		{"a CRIU too old at the source", func(i *workerapi.Inventory) { i.Engine.Unfit = "CRIU 3.17.1 at /usr/sbin/criu is too old" }, nil, "criu", "on alpha: CRIU 3.17.1", "install CRIU 4.2"},
+		{"a CRIU too old", nothing, func(p *target) { oldCRIU(&p.machine.Facts.Engine) }, "criu", "3.17.1", "install CRIU 4.2"},
+		{"a CRIU too old at the source", func(i *workerapi.Inventory) { oldCRIU(&i.Engine) }, nil, "criu", "on alpha: CRIU 3.17.1", "install CRIU 4.2"},
 		{"another CRIU", nothing, func(p *target) { p.machine.Facts.Engine.Version = "4.1.1" }, "criu", "CRIU 4.1.1 here, 4.2.1 on alpha", "install CRIU 4.2.1"},
 		{"a kernel too old", nothing, func(p *target) { p.machine.Facts.Engine.Kernel = "5.10.0-9" }, "kernel", "restartable sequences", "Linux 5.13"},
 		{"a kernel without memory that may be dropped", withMemory(workerapi.Droppable), func(p *target) { p.machine.Facts.Engine.Kernel = "6.1.0-40" }, "kernel", "MAP_DROPPABLE", "Linux 6.11"},
@@ -219,4 +219,10 @@ func TestManyFilesThatDifferDoNotDrownTheRest(t *testing.T) {
 	if len(files) != 21 || !strings.Contains(files[20].Detail, "80 more files differ") {
 		t.Errorf("%d findings, the last %+v", len(files), files[len(files)-1])
 	}
+}
+
+// oldCRIU gives a host the features that a probe of Debian 12's CRIU reports.
+func oldCRIU(f *engine.Features) {
+	f.Version = "3.17.1"
+	f.Unfit = "CRIU 3.17.1 at /usr/sbin/criu is too old"
 }
