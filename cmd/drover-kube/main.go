@@ -44,10 +44,11 @@ import (
 	"drover/cmd/drover-kube/internal/metrics"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
+	"drover/internal/releases"
 )
 
-// release is set by the Makefile.
-var release = "devel"
+// release is the full version if the Makefile has built the program. A manifest of another one restarts the controllers.
+var release = releases.Current
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
