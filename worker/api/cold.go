@@ -39,7 +39,7 @@ func (o MoveOptions) checkMode() error {
 var aboutDumps = []string{
 	"tree", "processes", "namespaces", "descriptors", "sockets", "devices", "pipes", "terminal", "session", "tcp", "files", "locks",
 	"shared locks", "memory", "shm", "message queues", "semaphores", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services", "mounts",
-	CheckPause,
+	"keeper", CheckPause,
 }
 
 // ForCold returns the inventory for a cold move. It omits what is needed only to restore the running processes, and the

@@ -142,8 +142,11 @@ func (s *site) move(from, to *cluster.Member) {
 		}
 		s.t.Logf("%d of %d requests have failed", failed, requests)
 	})
-	mode := map[bool]string{false: "live", true: "auto"}[s.isCold]
-	said := s.Ask(s.t, "migrate", s.name, "--to", to.Name, "--mode", mode, "--policy", "must-move")
+	how := "--mode=live"
+	if s.isCold {
+		how = "--fallback=cold"
+	}
+	said := s.Ask(s.t, "migrate", s.name, "--to", to.Name, how, "--policy", "must-move")
 	if s.t.Log(said); said.Code != 0 {
 		s.t.FailNow()
 	}

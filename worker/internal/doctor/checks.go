@@ -71,7 +71,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	}
 	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, w.Spec, w.State); err != nil {
 		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
-		tree.Findings.OnlyLive()
+		tree.Findings.OnlyLive() // for a leader of protocol.Previous, which does not know this check
 	}
 	descriptors.CheckWatches(tree)
 	in.files.CheckDatabases()
