@@ -16,7 +16,7 @@ import (
 
 // dumpFull makes the images of a lazy dump by a full one. CRIU streams all pages, and those that a lazy dump omits are
 // dropped. So the point is like any other: it needs no room for the memory here, and sends only what has changed.
-func (p *Points) dumpFull(ctx context.Context, req engine.DumpRequest, m *Manifest, frozen func(at time.Time)) (engine.Hold, error) {
+func (p *Points) dumpFull(ctx context.Context, req engine.DumpRequest, frozen func(at time.Time)) (engine.Hold, error) {
 	ours, theirs, err := osfile.SocketPair(unix.SOCK_STREAM, "pages")
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a socket for the pages: %w", err)

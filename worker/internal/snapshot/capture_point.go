@@ -105,7 +105,7 @@ func (p *Points) Dump(
 			p.Host.Log.Warn("lazy dump refused; CRIU reads all memory for each restore point", "workload", r.Spec.Name, "reason", err)
 		}
 		p.warnedOfFull = true
-		hold, err = p.dumpFull(ctx, req, &m, frozen)
+		hold, err = p.dumpFull(ctx, req, frozen)
 	}
 	if p.filesOnly {
 		return hold, m, err
