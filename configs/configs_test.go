@@ -106,7 +106,8 @@ func TestGarbageIsRefusedWithKeyAndPlace(t *testing.T) {
 		{"a pasted fence", "```yaml\nname: a\n```", []string{"is not YAML: line 1 has ```"}},
 		{"nothing", "", []string{"is empty"}},
 		{"nothing but blanks", " \n\n", []string{"is empty"}},
-		{"JSON that breaks off", `{"listen": `, []string{"is not YAML: line 2"}},
+		{"JSON that breaks off", `{"listen": `, []string{"is not YAML: line 1: "}},
+		{"JSON that breaks off with a newline", "{\n\"listen\":\n", []string{"is not YAML: line 2: "}},
 		{"JSON of something else", `{"a": [1, {}]}`, []string{"a (w.yaml:1): there is no such key"}},
 		{"a word", "hello", []string{": w.yaml:1: keys and their values are expected here"}},
 	} {

@@ -1,9 +1,12 @@
 package configs
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
+
+	"go.yaml.in/yaml/v4"
 
 	"drover/internal/textfile"
 )
@@ -20,9 +23,9 @@ var notYAML = []struct {
 
 // WhyNotYAML explains what is wrong with a text for which the parser has returned err.
 func WhyNotYAML(text []byte, err error) string {
-	said, syntax := strings.CutPrefix(err.Error(), "yaml: ")
-	if !syntax { // it is YAML
-		return said
+	syntax, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok { // it is YAML
+		return err.Error()
 	}
 	n := 0
 	decoded, _ := textfile.Decode(text) // what is no text has no lines
@@ -34,5 +37,9 @@ func WhyNotYAML(text []byte, err error) string {
 			}
 		}
 	}
-	return said
+	at := min(syntax.Mark.Line, n) // the parser puts the end of a text into the line after its last
+	if at == 0 {
+		return syntax.Message
+	}
+	return fmt.Sprintf("line %d: %s", at, syntax.Message)
 }

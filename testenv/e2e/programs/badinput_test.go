@@ -120,7 +120,7 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"a configuration that is a folder", errs.Invalid, "/etc/drover|directory", "worker --config /etc/drover"},
 		{"a configuration of nothing", errs.Invalid, "empty.yaml|empty", "coordinator --config /etc/drover/empty.yaml"},
 		{"a configuration of nothing, for a verb", errs.Invalid, "empty.yaml|empty", "list hosts --config /etc/drover/empty.yaml"},
-		{"a configuration of broken JSON", errs.Invalid, "broken.json|line ", "list hosts --config /etc/drover/broken.json"},
+		{"a configuration of broken JSON", errs.Invalid, "broken.json|line 1", "list hosts --config /etc/drover/broken.json"},
 		{"a configuration that is not there", errs.NotFound, "/nowhere.yaml", "worker --config /nowhere.yaml"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
