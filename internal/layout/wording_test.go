@@ -26,7 +26,6 @@ var readsMessages = map[string]string{
 	"cmd/drover-kube/internal/controller/copies.go":  "Kubernetes",
 	"cmd/drover-kube/internal/controller/create.go":  "Kubernetes",
 	"cmd/drover-kube/internal/controller/volumes.go": "Kubernetes, which quotes the manifest's policy",
-	"configs/notyaml.go":                             "the YAML library",
 	"internal/model/workload/end_advice.go":          "docker and podman",
 	"transfer/link/client.go":                        "the SSH library",
 	"worker/internal/container/compose/compose.go":   "compose",
@@ -42,7 +41,6 @@ var readsMessages = map[string]string{
 	"coordinator/internal/status/reasons.go":       "splits a text from its advice at the arrow",
 	"coordinator/overview/set_rows.go":             "names a service only once",
 	"views/web/words.go":                           "sets a command in another font",
-	"worker/internal/keeper/failed.go":             "adds the path of CRIU's log to a message that names CRIU",
 }
 
 func TestNoCodeDecidesByTheWordingOfAMessage(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
@@ -24,8 +23,8 @@ const (
 )
 
 // keepLog copies CRIU's log from the image directory of a failed dump or restore to c.FailedLog. It returns cause, with
-// the log's path added if cause mentions CRIU. The log of a cancelled or aborted call says nothing new, so it does not
-// replace an earlier log, unless the call has hung for long enough to add its stacks.
+// the log's path added. The log of a cancelled or aborted call says nothing new, so the error does not name it, and it
+// replaces an earlier log only if the call has hung for long enough to add its stacks.
 func (c *Client) keepLog(cause error, images *os.File, name string) error {
 	log, err := readEnd(osfile.Path(images, name)) // CRIU may not have begun
 	cancelled := errors.Is(cause, context.Canceled) || errs.KindOf(cause) == errs.Aborted
@@ -37,7 +36,7 @@ func (c *Client) keepLog(cause error, images *os.File, name string) error {
 		return cause
 	}
 	dropOldest(filepath.Dir(c.FailedLog))
-	if !strings.Contains(cause.Error(), "CRIU") { // drover has refused, and said why
+	if cancelled {
 		return cause
 	}
 	host, _ := os.Hostname()
