@@ -52,6 +52,8 @@ func (v *View) givenUp(s Side) reason.Reason {
 		return reason.New(reason.HostRemoved, "host %s was removed", s.Host)
 	case s.Rebooted:
 		return reason.New(reason.HostRebooted, "host %s has rebooted", s.Host)
+	case errs.Has(s.Refused, errs.VolumeNotEmpty):
+		return reason.Reason{Code: reason.VolumeOccupied, Text: s.Refused.Error(), Command: errs.NextOf(s.Refused)}
 	case s.Refused != nil:
 		return reason.Reason{Code: reason.HostFailed, Text: s.Refused.Error(), Command: errs.NextOf(s.Refused)}
 	case s.step() == workerapi.StepFailed:

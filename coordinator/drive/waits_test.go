@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
+	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
@@ -30,6 +31,7 @@ func TestEveryWaitAndEveryRefusalHasItsCode(t *testing.T) {
 		released, done, undone, failed = workerapi.StepReleased, workerapi.StepDone, workerapi.StepUndone, workerapi.StepFailed
 	)
 	knows := told(migration.Commit)
+	occupied := func(s *Side) { s.Refused = errs.New(errs.Refused, "it has files").WithCode(errs.VolumeNotEmpty) }
 	for _, c := range []struct {
 		v    View
 		want string
@@ -40,6 +42,7 @@ func TestEveryWaitAndEveryRefusalHasItsCode(t *testing.T) {
 		{view(migration.Copying, sourceRemoved), reason.HostRemoved},
 		{view(migration.Frozen, source(frozen), target(open), targetRebooted), reason.HostRebooted},
 		{view(migration.Admitted, targetIs(refused)), reason.HostFailed},
+		{view(migration.Admitted, targetIs(occupied)), reason.VolumeOccupied},
 		{view(migration.Copying, source(failed, failedAs), target(open)), reason.HostFailed},
 		{view(migration.Frozen, source(frozen), targetIs(absent)), reason.SessionLost},
 		{view(migration.Copying, source(done), target(open)), reason.SessionLost},

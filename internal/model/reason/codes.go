@@ -95,6 +95,7 @@ const (
 	HostRemoved     = "host-removed"
 	HostRebooted    = "host-rebooted"
 	HostFailed      = "host-failed"
+	VolumeOccupied  = "volume-occupied"
 	SessionLost     = "session-lost"
 	WorkerRestarted = "worker-restarted"
 	CopyDiffers     = "copy-differs"
@@ -217,6 +218,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostRemoved, "A host that has a part in it was removed from the cluster."},
 	{HostRebooted, "A host has rebooted: nothing of the service lives there."},
 	{HostFailed, "A host refused its part, or failed at it."},
+	{VolumeOccupied, "A new volume of a pod has somebody else's files, and so is not deleted."},
 	{SessionLost, "A host answers, and has ended or lost its part of the migration."},
 	{WorkerRestarted, "The source's worker was restarted before the target had everything."},
 	{CopyDiffers, "What the target has is not what the source sent."},

@@ -2,6 +2,6 @@ package controller
 
 import "strings"
 
-// wasOccupied is pods.Failure.Occupied for a failure of which only the text is stored: one that 0.4.0 has noted, or the
-// rollback of a move whose volume got files just after the doctor's check.
+// wasOccupied is pods.Failure.Occupied for a failure that release 0.4.0 has noted, or whose move a leader of that release
+// has rolled back. Only their text is stored.
 func wasOccupied(why string) bool { return strings.Contains(why, "is not empty") }

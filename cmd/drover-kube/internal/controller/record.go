@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // unasked explains the failure of a call to drover's cluster.
@@ -52,6 +53,7 @@ func recordOf(ctx context.Context, drover api.Calls, names []string) (r decide.R
 		}
 		if stateOf(m.Phase) == decide.RolledBack {
 			r.Why = cmp.Or(r.Why, m.Reason)
+			r.Occupied = r.Occupied || reason.Find(m.Reasons, reason.VolumeOccupied).Code != ""
 		} else if m.Phase.Decided() && !m.Phase.Final() && time.Since(m.Transitions[len(m.Transitions)-1].Time) > time.Minute {
 			r.Why = "its migration has not ended; see drover explain " + string(m.ID)
 		}

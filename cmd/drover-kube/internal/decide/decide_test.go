@@ -293,3 +293,17 @@ func TestEvictions(t *testing.T) {
 		}
 	}
 }
+
+func TestARollbackKeepsANewVolumeWithSomebodyElsesFiles(t *testing.T) {
+	for _, occupied := range []bool{false, true} {
+		v := hop(state(RolledBack))
+		v.Record.Occupied = occupied
+		noted := Next(v).Arrival.Failure
+
+		// The old pod has forgotten the replacement by now.
+		v = hop(state(RolledBack), unnoted, func(_ *View, _ *pods.Move, a *pods.Arrival) { a.Failure = noted })
+		if got := Next(v); got.Kind != DropNew || got.Occupied != occupied {
+			t.Errorf("with occupied = %t, the step is %+v", occupied, got)
+		}
+	}
+}

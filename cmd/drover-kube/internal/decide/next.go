@@ -65,6 +65,7 @@ type Record struct {
 	Pause     time.Duration // the longest of its containers
 	Paused    bool          // it is Moving, and the old pod no longer runs
 	Reclaimed bool          // it is RolledBack, and the replacement may have run
+	Occupied  bool          // it is RolledBack, because a new volume has somebody else's files
 }
 
 // Kind says what an Action does.
@@ -143,7 +144,9 @@ func Next(v View) Action {
 	case state == Unknown:
 		return Failed(v, pods.ByCoordinators, v.Record.Why)
 	case state == RolledBack:
-		return Failed(v, pods.ByRollback, "the move was rolled back: "+v.Record.Why)
+		failed := Failed(v, pods.ByRollback, "the move was rolled back: "+v.Record.Why)
+		failed.Arrival.Failure.Occupied = v.Record.Occupied
+		return failed
 	case a.Ordered && !v.Record.Adopted:
 		return Action{Kind: AskPerson, Why: "drover's record has lost its move"}
 	default:
