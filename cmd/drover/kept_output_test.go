@@ -21,6 +21,7 @@ import (
 var reprints = map[string]func(line []byte) ([]byte, error){
 	"backup":            reprint[backupView],
 	"checkpoint":        reprint[render.Checkpoint],
+	"cluster-restore":   reprint[restoreView],
 	"config-check":      reprint[render.Confirmation],
 	"cordon":            reprint[render.Hosts],
 	"discover":          reprint[render.Discovered],
@@ -57,11 +58,17 @@ var reprints = map[string]func(line []byte) ([]byte, error){
 	"points-verify":     reprint[render.Verified],
 	"prepare":           reprint[render.Preparation],
 	"prove":             reprint[render.Evidence],
+	"rebuild":           reprint[rebuildView],
+	"recover":           reprint[render.Recovered],
+	"recover-dry-run":   reprint[forecastsView],
+	"recover-host":      reprint[render.Recoveries],
+	"recover-site":      reprint[api.SiteResult],
 	"release":           reprint[render.Removed],
 	"return-dry-run":    reprint[returnView],
 	"rm":                reprint[render.Removed],
 	"service":           reprint[render.Workload],
 	"status":            reprint[render.Cluster],
+	"take-over":         reprint[render.TakenOver],
 	"token":             reprint[render.Token],
 	"top":               reprint[top.Overview],
 	"unknown":           reprint[render.Unknown],
@@ -87,7 +94,7 @@ func reprintError(line []byte) ([]byte, error) {
 }
 
 func TestEveryFieldThatAReleaseHasPrintedIsStillPrinted(t *testing.T) {
-	for _, archive := range []string{"lists", "commands"} {
+	for _, archive := range []string{"lists", "commands", "disasters"} {
 		t.Run(archive, func(t *testing.T) {
 			kept.Each(t, archive, func(t *testing.T, dir string) {
 				files, err := os.ReadDir(dir)

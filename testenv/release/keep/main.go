@@ -111,6 +111,7 @@ func (k *keeper) clusters(ctx context.Context, names []string) error {
 		{"kinds", k.sinceThird(k.clusterOfKinds)},
 		{"extras", k.sinceFourth(k.clusterOfExtras)},
 		{"commands", k.sinceFourth(k.clusterOfCommands)},
+		{"disasters", k.sinceFourth(k.clusterOfDisasters)},
 		{"pod", k.sinceThird(k.pod)},
 		{"steps", k.steps},
 	}

@@ -30,7 +30,7 @@ var since = map[string]string{
 	"found": "0.2.0", "points": "0.2.0", "plain-points": "0.2.0", "notify": "0.2.0",
 	"service": "0.2.0", "rebuilt": "0.2.0", "replaced": "0.2.0",
 	"history": "0.3.0", "cold": "0.3.0", "backup": "0.3.0", "checkpoints": "0.3.0", "set": "0.3.0", "pod": "0.3.0",
-	"extras": "0.4.0", "hidden": "0.4.0", "claim": "0.4.0", "lists": "0.4.0", "commands": "0.4.0",
+	"extras": "0.4.0", "hidden": "0.4.0", "claim": "0.4.0", "lists": "0.4.0", "commands": "0.4.0", "disasters": "0.4.0",
 }
 
 // Each runs test once per release, with the named archive unpacked in a new directory. It leaves out the releases that
