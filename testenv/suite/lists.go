@@ -42,7 +42,6 @@ var raceTests = testList{"worker/internal/workloads": nil}
 var slowRaceTests = testList{
 	"worker/internal/workloads": {
 		"TestAConnectionOutlivesTheDeathOfWhoHeldIt",
-		"TestAConnectionOutlivesTheDeathOfWhoHeldIt",
 		"TestAConnectionOutlivesTheMoveOfItsAddress",
 		"TestADrillTouchesNothing",
 		"TestADumpIsSeenThroughWhoseWorkerHasDied",
@@ -57,10 +56,8 @@ var slowRaceTests = testList{
 		"TestAnEncryptedPointSaysNothingAndIsRestored",
 		"TestEveryFinalStateOfACheckpointAndARestore",
 		"TestTheImagesStayOfATreeThatMayDie",
-		"TestTheImagesStayOfATreeThatMayDie",
 		"TestTreesAreTakenBackWithTheFileSystemsOfTheirHost",
 		"TestTreesThatAreTakenBackTogetherDoNotContradictEachOther",
-		"TestWhatAHostHasInAVolumesPlaceComesBack",
 		"TestWhatAHostHasInAVolumesPlaceComesBack",
 	},
 }
@@ -114,6 +111,7 @@ var slowTests = testList{
 		"TestEveryKindOutlivesAnUpgradeFrom030",
 		"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst",
 		"TestEveryKindOutlivesAnUpgradeOfWorkersFirst",
+		"TestHeldOutputGoesOnAfterAnOldKeeper",
 	},
 	"testenv/e2e/watching": {"TestThePageTakesAWorkloadThroughItsLife"},
 	"testenv/install": {

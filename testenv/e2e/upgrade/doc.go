@@ -6,6 +6,7 @@
 //
 // services_test.go takes a running service of every kind through an upgrade, in both orders. older_test.go does so
 // from the releases before the previous one, which are refused until they are replaced.
+// keepers_test.go has services whose keepers are of those releases.
 // kinds_test.go lists the kinds, and site_test.go has their cluster. To try only some:
 //
 //	go test ./testenv/e2e/upgrade -run EveryKind.*Workers -kinds 'unit|docker'

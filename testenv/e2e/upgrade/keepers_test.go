@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -88,6 +89,30 @@ func TestAContainerGetsANewKeeperByItself(t *testing.T) {
 	replaceDaemons(t, c, program)
 	c.Do(t, "checkpoint", "box", "--dir", "/var/tmp/checkpoint")
 	c.Move(t, "box", "beta")
+}
+
+// Held output waits for restore points, which an old keeper does not take. So the service gets a new keeper, and its client
+// keeps its connection and its answers through both upgrades and a recovery.
+func TestHeldOutputGoesOnAfterAnOldKeeper(t *testing.T) {
+	for _, commit := range release.Commits[v020:firstCapable] {
+		t.Run(commit[:7], func(t *testing.T) {
+			_, capable, program := buildPrograms(t, commit)
+			s := newSiteOf(t, commit, "alpha", regexp.MustCompile("^held$"))
+			fixture.Check(t, s.Alpha.Install(program, newProgram))
+			awaitHeld := func(t *testing.T, v *service) {
+				s.AwaitWorkload(t, v.name, "has its output held", func(w api.Workload) bool { return w.Status.OutputHeld })
+			}
+
+			replaceDaemons(t, s.Cluster, capable)
+			s.each(t, "answer under 0.4.0", awaitHeld)
+			wantOldKeepers(t, s.Alpha)
+
+			replaceDaemons(t, s.Cluster, program)
+			s.each(t, "answer", awaitHeld)
+			s.finishUpgrade(t)
+			s.lose(t, s.Alpha)
+		})
+	}
 }
 
 // buildPrograms returns drover of an old release, of 0.4.0 and of the present source.

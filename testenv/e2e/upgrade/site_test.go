@@ -48,10 +48,16 @@ type counts struct{ memory, file int }
 // newSite makes a cluster of a release, whose services all run on one host.
 func newSite(t *testing.T, commit, first string) *site {
 	t.Helper()
+	return newSiteOf(t, commit, first, regexp.MustCompile(*onlyKinds))
+}
+
+// newSiteOf is newSite with only the kinds whose names match.
+func newSiteOf(t *testing.T, commit, first string, only *regexp.Regexp) *site {
+	t.Helper()
 	s := &site{old: slices.Index(release.Commits, commit)}
 	var extras []string
 	for i, k := range kinds {
-		if k.since > s.old || !regexp.MustCompile(*onlyKinds).MatchString(k.name) {
+		if k.since > s.old || !only.MatchString(k.name) {
 			continue
 		}
 		if k.members == nil {

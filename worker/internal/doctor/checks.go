@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/doctor/services"
 	"drover/worker/internal/doctor/sets"
 	"drover/worker/internal/doctor/volumes"
+	"drover/worker/internal/keeper"
 	"drover/worker/internal/network/peers"
 	treeresources "drover/worker/internal/state/resources"
 )
@@ -69,7 +70,8 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := in.confirmBlockers(ctx); err != nil {
 		return err
 	}
-	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, w.Spec, w.State); err != nil {
+	watched := keeper.Tree{Spec: w.Spec, State: w.State, OutputHeld: w.OutputHeld}
+	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, watched); err != nil {
 		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
 		tree.Findings.OnlyLive() // for a leader of protocol.Previous, which does not know this check
 	}

@@ -33,22 +33,33 @@ func (c *Client) IsTooOld(ctx context.Context) (bool, error) {
 	return g.Format < oldestCapable, nil
 }
 
-// IsReplaceable reports whether the worker may give a workload a new keeper at any time.
+// Tree is what decides whether a workload's keeper may be replaced.
+type Tree struct {
+	Spec       workload.Spec
+	State      workload.State
+	OutputHeld bool
+}
+
+// AllowsNewKeeper reports whether the worker may give the tree a new keeper at any time.
 //
-// An adopted tree needs nothing of its keeper. A tree that drover has started lives in its keeper's mounts, and only its
-// parent learns how it ends. A stopped tree waits for the keeper that has stopped it.
-func IsReplaceable(spec workload.Spec, state workload.State) bool {
-	return !spec.Traits().Sandboxed && state != workload.Stopped
+// An adopted tree needs nothing of its keeper. A stopped tree waits for the keeper that has stopped it. Of a tree that
+// drover has started, only the parent learns the exit status before Linux 6.15. That status is given up if the tree's
+// output is held, because without restore points it would never answer again.
+func (t Tree) AllowsNewKeeper() bool {
+	if t.State == workload.Stopped {
+		return false
+	}
+	return !t.Spec.Traits().Sandboxed || t.OutputHeld
 }
 
 // MayDump refuses a live move, a checkpoint or a restore point of a workload whose keeper is too old and will not be
 // replaced before the dump.
-func (c *Client) MayDump(ctx context.Context, spec workload.Spec, state workload.State) error {
-	if IsReplaceable(spec, state) {
+func (c *Client) MayDump(ctx context.Context, t Tree) error {
+	if t.AllowsNewKeeper() {
 		return nil
 	}
 	if tooOld, _ := c.IsTooOld(ctx); tooOld { // a dump starts a keeper that is missing
-		return errTooOld(spec.Name)
+		return errTooOld(t.Spec.Name)
 	}
 	return nil
 }

@@ -135,17 +135,17 @@ func TestADumpIsRefusedBeforehandUnlessTheKeeperIsReplaced(t *testing.T) {
 	old, run, adopted := keeperOfFormat(t, 8), workload.Spec{Name: "web", Kind: workload.Run}, workload.Spec{Name: "web", Kind: workload.Adopt}
 	for what, c := range map[string]struct {
 		keeper  *Client
-		spec    workload.Spec
-		state   workload.State
+		tree    Tree
 		refused bool
 	}{
-		"started by drover":   {old, run, workload.Running, true},
-		"adopted":             {old, adopted, workload.Running, false},
-		"adopted and stopped": {old, adopted, workload.Stopped, true},
-		"a keeper of 0.4.0":   {keeperOfFormat(t, 9), run, workload.Running, false},
-		"no keeper":           {&Client{Dir: Dir(t.TempDir())}, run, workload.Running, false},
+		"started by drover":   {old, Tree{Spec: run, State: workload.Running}, true},
+		"with held output":    {old, Tree{Spec: run, State: workload.Running, OutputHeld: true}, false},
+		"adopted":             {old, Tree{Spec: adopted, State: workload.Running}, false},
+		"adopted and stopped": {old, Tree{Spec: adopted, State: workload.Stopped}, true},
+		"a keeper of 0.4.0":   {keeperOfFormat(t, 9), Tree{Spec: run, State: workload.Running}, false},
+		"no keeper":           {&Client{Dir: Dir(t.TempDir())}, Tree{Spec: run, State: workload.Running}, false},
 	} {
-		if err := c.keeper.MayDump(t.Context(), c.spec, c.state); (err != nil) != c.refused {
+		if err := c.keeper.MayDump(t.Context(), c.tree); (err != nil) != c.refused {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}

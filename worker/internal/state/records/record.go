@@ -149,6 +149,11 @@ func (r Record) Tree() engine.Tree {
 	return engine.Tree{Pid: r.Pid, Cgroup: r.Place.Cgroup, Lock: r.Place.Lock}
 }
 
+// Watched returns r's tree for the rules about its keeper's age.
+func (r Record) Watched() keeper.Tree {
+	return keeper.Tree{Spec: r.Spec, State: r.State, OutputHeld: r.OutputHeld}
+}
+
 // IsSource reports whether a migration has r's tree as its source.
 func (r Record) IsSource() bool {
 	return r.Role == migration.Source && (r.State == workload.Migrating || r.State == workload.HeldState)

@@ -43,7 +43,7 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 	if err := ca.Fit(); err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint service %s: %w", name, err)
 	}
-	if err := ca.Here.Keeper(name).MayDump(ctx, r.Spec, r.State); err != nil {
+	if err := ca.Here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
 		return report, err
 	}
 	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {

@@ -54,7 +54,7 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ca.Fit(); err != nil {
 		return nil, err
 	}
-	if err := ca.Here.Keeper(name).MayDump(ctx, r.Spec, r.State); err != nil {
+	if err := ca.Here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
 		return nil, err
 	}
 	// No tracker can attach while a lazy restore is still filling in the tree's memory.

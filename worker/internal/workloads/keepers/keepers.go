@@ -96,7 +96,7 @@ func (ks *Keepers) ReparentToInit(ctx context.Context, e *registry.Entry, r reco
 	}
 }
 
-// change ends the keeper of an adopted tree, and gives it a new one.
+// change ends the keeper of a tree, and gives it a new one.
 func (ks *Keepers) change(ctx context.Context, e *registry.Entry, r records.Record) error {
 	ks.quitting.Of(e).Store(true)
 	if err := ks.Here.QuitKeeper(ctx, e.Name); err != nil {
@@ -105,10 +105,10 @@ func (ks *Keepers) change(ctx context.Context, e *registry.Entry, r records.Reco
 	return ks.Replace(ctx, e, r.Pid, r.Birth)
 }
 
-// UpgradeLocked gives an adopted tree a keeper of this release if its own may be unable to dump it.
+// UpgradeLocked gives a tree a keeper of this release if it allows that, and its own may be unable to dump it.
 func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
-	if r.State != workload.Running || !keeper.IsReplaceable(r.Spec, r.State) || !ks.isOutdated(ctx, r) {
+	if r.State != workload.Running || !r.Watched().AllowsNewKeeper() || !ks.isOutdated(ctx, r) {
 		return nil
 	}
 	return errs.Wrap(ks.change(ctx, e, r), "give service %s a keeper of this release", e.Name)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"drover/internal/model/reason"
-	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -53,7 +52,7 @@ func (ks *Keepers) AgeCheck() func(context.Context) []reason.Reason {
 // mayBeTooOld reports whether r has a tree whose keeper the worker does not replace.
 func mayBeTooOld(r records.Record) bool {
 	hasTree := r.Pid != 0 && !r.HasEnded() && r.State != records.Gone
-	return hasTree && !keeper.IsReplaceable(r.Spec, r.State)
+	return hasTree && !r.Watched().AllowsNewKeeper()
 }
 
 // ageProblems returns a problem for each name. If there are more than maxProblems, each has several names.

@@ -62,7 +62,7 @@ func (mv *Mover) AcquireCold(ctx context.Context, name string, epoch migration.E
 // mayAcquire checks that this host can do its part in a move of r's tree. cold is nil for a live one.
 func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
 	if cold == nil {
-		return cmp.Or(mv.Fit(), mv.Here.Keeper(r.Spec.Name).MayDump(ctx, r.Spec, r.State))
+		return cmp.Or(mv.Fit(), mv.Here.Keeper(r.Spec.Name).MayDump(ctx, r.Watched()))
 	}
 	err := mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
 	if errors.As(err, new(*supervisor.DependentsError)) { // they may be members of its set; Stop checks that they have stopped
