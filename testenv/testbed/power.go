@@ -80,12 +80,13 @@ func keepOpen(ctx context.Context, bed *host.Bed, outlets []outlet, ready string
 		return err
 	}
 	defer l.Close()
-	defer context.AfterFunc(ctx, func() { l.Close() })()
 	var switching sync.Mutex
 	var firmware sync.WaitGroup
 	defer firmware.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// This must be the context that is checked below: its parent's end could close the listener before this one is done.
+	defer context.AfterFunc(ctx, func() { l.Close() })()
 	firmware.Go(func() {
 		for wait.Sleep(ctx, 200*time.Millisecond) {
 			switching.Lock()
