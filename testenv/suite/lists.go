@@ -94,8 +94,10 @@ var slowTests = testList{
 	"testenv/e2e/networks": {"TestAnAdoptedServicePublishesItsPort"},
 	"testenv/e2e/programs": {
 		"TestAComposeProjectMovesAsASet",
+		"TestADatabaseLivesThroughDrawnEvents",
 		"TestAHardenedServiceMovesAndIsConfinedAsBefore",
 		"TestContainersOnABridgeStayTogether",
+		"TestJobsAndStartFilesFollowTheirService",
 		"TestTheMembersOfAProjectFollowCompose",
 		"TestTheUnitOfAProjectFollowsIt",
 		"TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired",
@@ -106,12 +108,14 @@ var slowTests = testList{
 		"TestTheManualLeadsASiteToABareHost",
 	},
 	"testenv/e2e/upgrade": {
+		"TestAContainerGetsANewKeeperByItself",
 		"TestEveryKindOutlivesAnUpgradeFrom010",
 		"TestEveryKindOutlivesAnUpgradeFrom020",
 		"TestEveryKindOutlivesAnUpgradeFrom030",
 		"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst",
 		"TestEveryKindOutlivesAnUpgradeOfWorkersFirst",
 		"TestHeldOutputGoesOnAfterAnOldKeeper",
+		"TestKeepersOfOldReleases",
 	},
 	"testenv/e2e/watching": {"TestThePageTakesAWorkloadThroughItsLife"},
 	"testenv/install": {
@@ -120,6 +124,7 @@ var slowTests = testList{
 		"TestThePackagesOfACloneDoTheThreeJobs",
 	},
 	"testenv/testbed": {"TestTheREADMELeadsThroughTheThreeJobs"},
+	"testenv/year":    {"TestAYearOfOperations"},
 }
 
 // jobOnlyTests are left to their jobs.
