@@ -261,6 +261,8 @@ func TestADrainKeepsToItsTargetsAndLeavesNoClientsBehindUnasked(t *testing.T) {
 		if err := c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"db"}, Set: labels.Set{api.LeaveClientsLabel: "yes"}}); err != nil {
 			t.Fatal(err)
 		}
+		drain(req, "alpha alpha")
+		req.Split = true
 		drain(req, "alpha gamma")
 		req.Options.Clients = workerapi.LeaveClients
 		drain(req, "gamma gamma")

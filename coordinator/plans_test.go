@@ -139,6 +139,13 @@ func TestAMoveThatCannotBeginYetSaysWhy(t *testing.T) {
 		c.addHost("beta")
 		c.run("redis", "alpha")
 		must(c.any().Cordon(t.Context(), "beta", true))(t)
+		dry := api.PlanSpec{Name: "p", DryRun: true, Migrations: []api.PlanItem{{Workload: "redis", To: "beta"}}}
+		if item := must(c.any().Apply(t.Context(), dry))(t).Items[0]; !strings.Contains(item.Reason, "drover uncordon beta") {
+			t.Errorf("its dry run says %+v", item)
+		}
+		dry.Migrations[0].To = "omega"
+		_, err := c.any().Apply(t.Context(), dry)
+		wantKind(t, "a dry run with an unknown host", err, errs.NotFound)
 		must(c.any().Apply(t.Context(), api.PlanSpec{Name: "p", Migrations: []api.PlanItem{{Workload: "redis", To: "beta"}}}))(t)
 		why := func() reason.Reason {
 			return reason.Find(must(c.any().Plan(t.Context(), "p"))(t).Items[0].Reasons, reason.WaitsToRetry)

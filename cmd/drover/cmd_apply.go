@@ -50,13 +50,16 @@ A plan is an ordered list of moves, with limits and a rule for failures. It surv
     per_target: 2             # concurrent moves to one host
     by_links: false           # true, in place of those three: keep links busy
     on_failure: continue      # or stop, or move-back to undo finished moves
+    split: false              # true parts services that may need each other
     start_at: 2030-01-02 03:04 # in UTC; or 2030-01-02T03:04:05+01:00
     cron: "0 3 * * 6"         # or repeat, in UTC; or 0 3 * * 6 Europe/Paris
     start_within: 30m         # start no move after this time
 
 Options of a move: fallback, mode, policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state. A plan's own deadline is the older name of start_within.
 
---dry-run checks each move of a plan alone, from where its service runs now. It copies nothing, and exits with 0 whatever the doctor finds.
+Services of one host with the same "to" go together or not at all, as in drover drain.
+
+--dry-run checks a plan as if it began now. It copies nothing, and exits with 0 whatever the doctor finds.
 
 The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
 	example: `drover apply services.yaml --dry-run
@@ -106,12 +109,13 @@ func (a *app) cmdApply() *cobra.Command {
 					WithNext("change its start_at, or begin it now with --late")
 			}
 		}
-		if o.DryRun {
-			return a.checkPlan(ctx, c, spec)
-		}
+		spec.DryRun = o.DryRun
 		p, err := c.Apply(ctx, spec)
 		if err != nil {
 			return err
+		}
+		if o.DryRun {
+			return a.Show(render.CheckedPlan(p))
 		}
 		later := spec.Cron != "" || !spec.StartAt.IsZero() && p.NextRun.Equal(spec.StartAt) // the cluster moves a time that is past to now
 		if detach || later {

@@ -21,6 +21,8 @@ var pageDrain = page{
 	short: "move all services off hosts",
 	long: `Cordons hosts and moves their services away. Services that cannot move are listed with the reason.
 
+Services that share a host's network or files may need each other. They are all checked first, and go to one host. If one cannot go, none does, unless --split is given.
+
 Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep. It then also leaves a service whose clients use the host's address, unless --leave-clients is given.
 
 ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the services back.`,
@@ -33,7 +35,7 @@ Connections of a service in a network may still pass through a drained host. --c
 --dry-run prints the targets, the expected duration, the longest pause and the services that cannot move. It exits with 0 whatever it finds.
 
 The plan is called drain-HOST. A scheduled drain does not prevent another one: if it has that name, the new plan is drain-now-HOST, drain-once-HOST (--at) or drain-cron-HOST.`,
-	usual: "to fallback downtime dry-run leave-clients start-within at detach",
+	usual: "to fallback downtime dry-run split leave-clients start-within at detach",
 	example: `drover drain alpha --dry-run
 drover drain alpha beta --dry-run
 drover drain alpha --max-parallel 2 --start-within 30m
@@ -122,10 +124,15 @@ func (a *app) cmdDrain() *cobra.Command {
 	flags.StringVar(&at, "at", "", "start time in the local time zone: 15:04, tomorrow 3am, 2030-01-02 15:04 or +90m")
 	flags.StringVar(&req.Cron, "cron", "", cronUsage)
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
+	addSplit(flags, &req.Split)
 	addSelector(cmd, &sel, "hosts")
 	move.common(flags)
 	move.leaving(flags)
 	return cmd
+}
+
+func addSplit(flags *pflag.FlagSet, split *bool) {
+	flags.BoolVar(split, "split", false, "part services that may need each other: move those that can go, each to its best host")
 }
 
 func addStartWithin(flags *pflag.FlagSet, limit *time.Duration) {

@@ -36,7 +36,7 @@ With --window, work starts only inside the window, and the rest waits for the ne
 --dry-run exits with 0 also if it prints obstacles.
 
 The maintenance survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
-	usual: "do by no-reboot return restart-stale window fallback leave-clients dry-run selector",
+	usual: "do by no-reboot return restart-stale window fallback split leave-clients dry-run selector",
 	example: `drover maintain alpha beta --do 'systemctl reboot' --dry-run
 drover maintain -l rack=a1 --by 3 --do 'apt-get -y upgrade && systemctl reboot' --window 'Sat 02:00-06:00 Europe/Paris'
 drover maintain alpha --do 'fstrim --all' --no-reboot --return`,
@@ -127,6 +127,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 	flags.IntVar(&spec.MaxParallel, "max-parallel", 0, "number of concurrent moves in a drain (default: chosen by the cluster)")
 	flags.BoolVar(&dry, "dry-run", false, "print each service's way and pause, the obstacles and the end time, and change nothing")
 	flags.BoolVar(&detach, "detach", false, "return once the maintenance is recorded")
+	addSplit(flags, &spec.Split)
 	move.common(flags)
 	move.leaving(flags)
 	return cmd

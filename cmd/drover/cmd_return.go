@@ -10,6 +10,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/plan"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 )
@@ -19,7 +20,7 @@ var pageReturn = page{
 	short: "move drained services back to their hosts",
 	long: `Uncordons hosts and moves back the services that were drained from them, even if later drains moved them again. A service stays if you have moved it yourself since, or if returning would bring it closer to another member of its group.
 
-Like a drain, this is a plan. ctrl-C stops watching; the plan continues. --dry-run prints the moves and the expected duration.`,
+Like a drain, this is a plan, and parts no services that may need each other unless --split is given. ctrl-C stops watching; the plan continues. --dry-run prints the moves and the expected duration.`,
 	usual: "fallback downtime dry-run start-within detach",
 	example: `drover return alpha --dry-run
 drover return alpha`,
@@ -54,6 +55,8 @@ func (a *app) cmdReturn() *cobra.Command {
 		for _, item := range report.Items {
 			if reason.Find(item.Reasons, reason.GroupNotApart).Code != "" { // the plan does not have it
 				a.Say("%s", render.ItemReason(item))
+			} else if plan.HeldByParty(item) {
+				a.Say("%s: %s", item.Workload, item.Reason)
 			}
 		}
 		return a.followPlan(ctx, c, report.Plan)
@@ -61,6 +64,7 @@ func (a *app) cmdReturn() *cobra.Command {
 	flags := cmd.Flags()
 	addSelector(cmd, &sel, "hosts")
 	addStartWithin(flags, &req.Deadline)
+	addSplit(flags, &req.Split)
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")

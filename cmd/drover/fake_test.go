@@ -11,6 +11,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
+	"drover/coordinator/plan"
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -284,8 +285,12 @@ func (f *fake) Apply(_ context.Context, spec api.PlanSpec) (api.Plan, error) {
 		r := api.PlanResult{PlanItem: item, From: w.Owner, State: "moved", Migration: migration.ID("m1-" + w.Name)}
 		if w.Name == "broken" {
 			r.State, r.Reason, p.State = "failed", "port 6379 is taken on beta", api.PlanFailed
+			r.Reasons = []reason.Reason{{Code: reason.DoctorRefuses, Text: r.Reason}}
 		}
 		p.Items = append(p.Items, r)
+	}
+	if spec.DryRun {
+		return p, plan.Validate(spec)
 	}
 	begins := api.Plan{Spec: spec, State: api.PlanScheduled, Created: longAgo, NextRun: longAgo}
 	if spec.StartAt.After(time.Now()) {

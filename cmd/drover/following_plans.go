@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/plan"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -65,8 +67,12 @@ func planOutcome(p api.Plan) error {
 	if why := reason.Find(p.Reasons, reason.HostSilent); why.Code != "" {
 		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
 	}
+	next := "drover show plan/" + p.Spec.Name + " says why"
+	if p.Spec.OnFailure != "move-back" && slices.ContainsFunc(p.Items, plan.HeldByParty) {
+		next += "; " + plan.SplitAdvice
+	}
 	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
-		WithNext("drover show plan/%s says why", p.Spec.Name)
+		WithNext("%s", next)
 }
 
 // extrasWithin limits the wait for what a plan's text can do without.

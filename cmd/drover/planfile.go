@@ -35,6 +35,7 @@ type planFile struct {
 	PerTarget   planCount  `yaml:"per_target"`
 	ByLinks     bool       `yaml:"by_links"`
 	OnFailure   string     `yaml:"on_failure"`
+	Split       bool       `yaml:"split"`
 	StartAt     planTime   `yaml:"start_at"`
 	Cron        string     `yaml:"cron"`
 	StartWithin planSpan   `yaml:"start_within"`
@@ -208,7 +209,7 @@ func badPlan(file, verb string, content []byte, err error) error {
 func (p planFile) spec(file string) (api.PlanSpec, error) {
 	s := api.PlanSpec{
 		Name: p.Name, Parallel: int(p.Parallel), PerSource: int(p.PerSource), PerTarget: int(p.PerTarget), OnFailure: word(p.OnFailure),
-		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(cmp.Or(p.StartWithin, p.Deadline)), ByLinks: p.ByLinks,
+		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(cmp.Or(p.StartWithin, p.Deadline)), ByLinks: p.ByLinks, Split: p.Split,
 	}
 	if p.ByLinks && (p.Parallel != 0 || p.PerSource != 0 || p.PerTarget != 0) {
 		return s, errs.New(errs.Invalid, "plan %s: by_links excludes parallel, per_source and per_target", file)

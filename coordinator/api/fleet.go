@@ -84,6 +84,7 @@ type ReturnRequest struct {
 	MaxParallel int                   `json:"max_parallel,omitempty"`
 	DryRun      bool                  `json:"dry_run,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
+	Split       bool                  `json:"split,omitempty"` // see PlanSpec.Split
 }
 
 // PageSize is the size of the pages that a migration's progress counts, in bytes.

@@ -43,9 +43,10 @@ type MaintenanceSpec struct {
 	Timeout  time.Duration `json:"timeout_ns"`          // for one host, from its command until it is back
 	Window   string        `json:"window,omitempty"`    // see window.Parse
 	Return   bool          `json:"return,omitempty"`    // workloads go back to a host that is done
-	// MaxParallel and Options are those of its drains.
+	// MaxParallel, Options and Split are those of its drains.
 	MaxParallel int                   `json:"max_parallel,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
+	Split       bool                  `json:"split,omitempty"`
 	// RestartStale restarts, at the end, the workloads on these hosts that map replaced files.
 	RestartStale bool `json:"restart_stale,omitempty"`
 	// CutAfter is how long connections may pass through a drained host before they are reset. If it is nil, the

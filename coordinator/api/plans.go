@@ -34,6 +34,11 @@ type PlanSpec struct {
 	ByLinks bool `json:"by_links,omitempty"`
 	// DrainTo, if not empty, restricts a drain's targets to these hosts.
 	DrainTo []string `json:"drain_to,omitempty"`
+	// Split lets workloads that may need each other go to different hosts, or go while others of them cannot. Sets still
+	// move whole.
+	Split bool `json:"split,omitempty"`
+	// DryRun has Apply return what a plan of Migrations would do now, and record nothing.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // Drained returns the hosts that the plan empties.
@@ -104,8 +109,9 @@ type DrainRequest struct {
 	At          time.Time             `json:"at,omitzero"`
 	Cron        string                `json:"cron,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
-	Also        []string              `json:"also,omitempty"` // further hosts
-	To          []string              `json:"to,omitempty"`   // see PlanSpec.DrainTo
+	Also        []string              `json:"also,omitempty"`  // further hosts
+	To          []string              `json:"to,omitempty"`    // see PlanSpec.DrainTo
+	Split       bool                  `json:"split,omitempty"` // see PlanSpec.Split
 }
 
 // Hosts returns the hosts that are to be emptied, by name.

@@ -25,7 +25,7 @@ func Drains(m api.Maintenance) (all []api.PlanSpec) {
 }
 
 func drainOf(spec api.MaintenanceSpec, hosts []string) api.PlanSpec {
-	return plan.Drain(api.DrainRequest{Host: hosts[0], Also: hosts[1:], MaxParallel: spec.MaxParallel, Options: spec.Options})
+	return plan.Drain(api.DrainRequest{Host: hosts[0], Also: hosts[1:], MaxParallel: spec.MaxParallel, Options: spec.Options, Split: spec.Split})
 }
 
 // Predict forecasts a whole maintenance from the number of its waves and from dry runs of the first ones. past are the

@@ -17,6 +17,7 @@ type Facts struct {
 	Now     time.Time
 	Hosts   map[string]Host // all of the cluster
 	Plan    api.Plan        // the maintenance's latest plan; zero if none
+	Midway  bool            // see plan.Midway; only needed with a window
 	Quorum  Quorum
 	Owners  map[string]string // of the living workloads that are to return
 	Answers map[string]Answer // by host

@@ -156,17 +156,21 @@ func (d *decider) planGoesOn(stop bool) bool {
 
 // planTrouble says why the wave's plan did not move everything.
 func (d *decider) planTrouble() string {
+	held := ""
+	if slices.ContainsFunc(d.Plan.Items, plan.HeldByParty) {
+		held = "; those that may need or serve it stay too, unless a maintenance has --split"
+	}
 	for _, item := range d.Plan.Items {
 		dead := reason.Find(item.Reasons, reason.WorkloadExited).Code != ""
-		if d.Plan.State == api.PlanFailed && item.State != "moved" && !dead {
-			return fmt.Sprintf("%s did not move: %s (plan %s)", item.Workload, item.Reason, d.m.Plan)
+		if d.Plan.State == api.PlanFailed && item.State != "moved" && !dead && !plan.Innocent(item) {
+			return fmt.Sprintf("%s did not move: %s (plan %s)%s", item.Workload, item.Reason, d.m.Plan, held)
 		}
 	}
 	return fmt.Sprintf("plan %s is %s", d.m.Plan, cmp.Or(d.Plan.State, "gone"))
 }
 
 func (d *decider) followDrain() {
-	stop := d.closing || record.PlanEnded(d.m.State)
+	stop := d.closing && !d.Midway || record.PlanEnded(d.m.State)
 	if d.planGoesOn(stop) {
 		return
 	}
@@ -221,7 +225,7 @@ func (d *decider) beginReturn() {
 	if !d.mayBegin(d.closed) {
 		return
 	}
-	spec := api.PlanSpec{Name: d.newName("return"), ByLinks: true, Parallel: d.m.Spec.MaxParallel}
+	spec := api.PlanSpec{Name: d.newName("return"), ByLinks: true, Parallel: d.m.Spec.MaxParallel, Split: d.m.Spec.Split}
 	for _, i := range d.at(api.StepBack) {
 		h, to := d.m.Hosts[i], api.StepDone
 		for _, name := range h.Moved {
@@ -254,7 +258,7 @@ func (d *decider) noteMoved(wave []int) {
 }
 
 func (d *decider) followReturn() {
-	stop := d.closed || record.PlanEnded(d.m.State)
+	stop := d.closed && !d.Midway || record.PlanEnded(d.m.State)
 	if d.planGoesOn(stop) {
 		return
 	}

@@ -97,7 +97,7 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 	var reasons []reason.Reason
 	for i := range p.Items {
 		item := &p.Items[i]
-		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK &&
+		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK && item.Reasons[0].Code != reason.StaysWithOthers &&
 			Outstanding(s.Record, &p, item, s.Now) {
 			reasons = append(reasons, withRetry(itemReason(item), s.Record, &p, item))
 		}
@@ -122,6 +122,9 @@ func withRetry(why reason.Reason, s *record.State, p *api.Plan, item *api.PlanRe
 	}
 	if h, known := s.Hosts[to]; !known || h.Cordoned || p.Spec.Drain != "" {
 		to = "anywhere"
+	}
+	if len(p.Spec.DrainTo) > 0 {
+		to = p.Spec.DrainTo[0]
 	}
 	why.Command = strings.TrimPrefix(why.Command+"; to try again: drover migrate "+item.Workload+" --to "+to, "; ")
 	return why

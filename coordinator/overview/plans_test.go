@@ -37,3 +37,14 @@ func TestAFailedPlanAdvisesNoMoveToWhereAServiceIs(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheObstacleOfADrainIsAProblem(t *testing.T) {
+	s := source(nil)
+	s.Record.Hosts["alpha"] = record.Host{Name: "alpha", Cordoned: true}
+	items := []api.PlanResult{item("w0", "skipped", reason.Reason{Code: reason.StaysWithOthers}), item("w0", "skipped", reason.Reason{Code: reason.NoHostFits})}
+	spec := api.PlanSpec{Name: "p", Drain: "alpha", DrainTo: []string{"beta"}}
+	s.Record.Plans["p"] = api.Plan{Spec: spec, State: api.PlanFailed, Ended: noon, Items: items}
+	if got := planProblems(s, s.Record.Plans["p"]); len(got) != 1 || got[0].Command != "to try again: drover migrate w0 --to beta" {
+		t.Errorf("got %+v", got)
+	}
+}

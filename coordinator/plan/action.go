@@ -8,9 +8,19 @@ import (
 	"drover/internal/model/reason"
 )
 
-// Action is one thing to do: Start, Mark, SetState, Cordon, Abort or Drill; or Wait, which says why nothing is to be
-// done.
+// Action is one thing to do: Check, Start, Mark, SetState, Cordon, Abort or Drill; or Wait, Await or Claim, which change
+// nothing.
 type Action interface{ action() }
+
+// Check has the doctor check a move, which is not begun.
+type Check struct{ api.PlanItem }
+
+// Claim says that the plan will bring workloads to a host, so that other plans leave room for them.
+type Claim struct {
+	Host      string
+	Workloads []string
+	Memory    int64 // bytes
+}
 
 // Start begins the move of an item. When it is admitted the item is recorded as Item with the migration's id.
 type Start struct {
@@ -53,6 +63,8 @@ type Wait struct {
 }
 
 func (Wait) action()     {}
+func (Check) action()    {}
+func (Claim) action()    {}
 func (Start) action()    {}
 func (Mark) action()     {}
 func (SetState) action() {}

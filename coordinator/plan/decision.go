@@ -29,6 +29,12 @@ type decision struct {
 	held     bool                         // an item waits for its turn, whatever its state
 	finished bool                         // the run ends with these actions
 	awaited  map[Concern]bool
+
+	headOf    map[int]int   // by item: the one whose move takes it along
+	followers map[int][]int // the reverse
+	parties   []*party
+	partyOf   map[int]*party    // by head
+	expected  map[string]string // by workload: the host that a Claim has for it
 }
 
 // index holds lookup tables for a State.
@@ -83,6 +89,10 @@ func newDecision(p api.Plan, s State) *decision {
 		traffic: newTraffic(),
 		drained: map[string]bool{}, latest: map[string]*api.Migration{}, failures: map[string][]*api.Migration{},
 		refused: map[string]map[string]string{}, starting: map[string]bool{}, awaited: map[Concern]bool{},
+		headOf: map[int]int{}, followers: map[int][]int{}, partyOf: map[int]*party{}, expected: map[string]string{},
+	}
+	for _, c := range s.Claims {
+		d.countClaim(c)
 	}
 	for _, host := range p.Spec.Drained() {
 		d.drained[host] = true
@@ -118,6 +128,15 @@ func newDecision(p api.Plan, s State) *decision {
 	}
 	return d
 }
+
+// arrange finds the sets and the parties among the items.
+func (d *decision) arrange() {
+	d.findHeads()
+	d.formParties()
+}
+
+// workloadAt returns the workload of an item.
+func (d *decision) workloadAt(i int) *api.Workload { return d.workload(d.plan.Items[i].Workload) }
 
 func began(m *api.Migration) time.Time {
 	if m == nil || len(m.Transitions) == 0 {
@@ -198,6 +217,11 @@ func (d *decision) cannot() string {
 	return failed
 }
 
+// mayStay reports whether the plan succeeds although it cannot move a workload.
+func (d *decision) mayStay(w *api.Workload) bool {
+	return d.isDrain() && w.Spec.Fallback == workload.Stay
+}
+
 // onHosts lists the workloads of the drained hosts, largest first. So those that are hard to place go while there is
 // capacity, and the slowest do not start last.
 func (d *decision) onHosts() (on []*api.Workload) {
@@ -215,5 +239,5 @@ func largestFirst(a, b *api.Workload) int {
 // empty says whether a host has been heard of and has no workload left that lives and must leave.
 func (d *decision) empty(host string) bool {
 	return d.fleet.Host(host).State != "silent" &&
-		!slices.ContainsFunc(d.byOwner[host], func(w *api.Workload) bool { return gone(w).Code == "" && w.Spec.Fallback != workload.Stay })
+		!slices.ContainsFunc(d.byOwner[host], func(w *api.Workload) bool { return gone(w).Code == "" && !d.mayStay(w) })
 }

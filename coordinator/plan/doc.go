@@ -8,8 +8,10 @@
 //   - SetState: record PlanState{From, To, NextRun, Items}.
 //   - Cordon: record the cordon.
 //   - Abort: propose the verdict Abort. errs.Conflict means that it was already decided, which is fine.
+//   - Check: have the doctor check a move, and note the result in State.Seen, or as for a refused Start.
 //   - Start: admit a migration of a.Item.Workload to a.To, including the doctor's checks. Then record the item as for
 //     Mark, with the migration's id.
+//   - Claim: show it to the other plans in State.Claims, until this plan's next decision.
 //   - Wait: keep a.Why for display; see Waits and Explain.
 //
 // Repeating or skipping an action is harmless, because Next works from the current state. If a leader dies between a
@@ -21,6 +23,16 @@
 // loop that does not wait for it lists pending moves in State.Starting.
 //
 // SteerPlan uses Steer, and the dry run of a drain uses Rehearse.
+//
+// # Sets and parties
+//
+// One move takes a whole set along, so only one of its items, the head, is checked and started.
+//
+// A party is the sets that leave one host for one named target, or for any, and are not known to be independent of each
+// other. They get one target, and the doctor checks each before the first goes. Each then has a move of its own, so that
+// no pause is longer than it must be. If one fails for good, those that have gone are moved back, and the party is not tried
+// again in that run. A party that is under way outlasts the plan's deadline. The record has no parties: Next derives them
+// from the items, so a new leader repeats only the checks of those that have not begun.
 //
 // # Concurrency
 //

@@ -26,7 +26,7 @@ func Drain(req api.DrainRequest) api.PlanSpec {
 	spec := api.PlanSpec{
 		Name: nameFor("drain", hosts), Drain: hosts[0], DrainOptions: req.Options, Deadline: req.Deadline,
 		Parallel: req.MaxParallel, PerSource: req.MaxParallel, StartAt: req.At, Cron: req.Cron,
-		ByLinks: byLinks(req.MaxParallel, req.Options), DrainTo: req.To,
+		ByLinks: byLinks(req.MaxParallel, req.Options), DrainTo: req.To, Split: req.Split,
 	}
 	if len(hosts) > 1 {
 		spec.DrainAlso = hosts[1:]

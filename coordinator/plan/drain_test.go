@@ -86,7 +86,7 @@ func TestADryRunSaysWhereEverythingWouldGo(t *testing.T) {
 		workload("c", func(w *api.Workload) { w.Status.RSS = 3 << 30 }).
 		workload("d", func(w *api.Workload) { w.Status.RSS = 3 << 30 }).
 		workload("e", func(w *api.Workload) { w.Status.State = workload.Exited })
-	got := Rehearse(Drain(api.DrainRequest{Host: "alpha"}), w.State, nil)
+	got := Rehearse(Drain(api.DrainRequest{Host: "alpha"}), w.State)
 	want := []string{"a delta waiting", "b gamma waiting", "c beta waiting", "d anywhere skipped", "e anywhere skipped"}
 	if len(got.Items) != len(want) || got.Plan != "" {
 		t.Fatalf("got %+v", got)

@@ -94,7 +94,7 @@ func TestFigureAFullFleetDrains(t *testing.T) {
 			for i := range f.Hosts {
 				f.Hosts[i].Facts.Lean = lean
 			}
-			foreseen[lean] += 8 - Rehearse(Drain(drainOf(0, 1)), f.State, nil).Forecast.Moves
+			foreseen[lean] += 8 - Rehearse(Drain(drainOf(0, 1)), f.State).Forecast.Moves
 			f.run(drainOf(0, 1))
 			stayed[lean] += f.stayed()
 		}
@@ -113,7 +113,7 @@ func TestFigureADryRunForeseesTheEnd(t *testing.T) {
 	for _, each := range []int{10, 100}[:size(1, 2)] {
 		f := newFleet(seeded(1), 20, each, 0.4, 64)
 		f.run(drainOf(0, 1)) // which measures a link
-		said := Rehearse(Drain(drainOf(1, 2)), f.State, nil).Forecast.Takes
+		said := Rehearse(Drain(drainOf(1, 2)), f.State).Forecast.Takes
 		took := f.run(drainOf(1, 2))
 		bench.Times(fmt.Sprint(each, " services a host"), took)
 		bench.Times(fmt.Sprint(each, " services a host, dry run"), said)
@@ -204,7 +204,7 @@ func BenchmarkPlanning(b *testing.B) {
 		}
 		b.Run(fmt.Sprint("all/hosts=", hosts), func(b *testing.B) {
 			for b.Loop() {
-				Rehearse(p.Spec, f.State, nil)
+				Rehearse(p.Spec, f.State)
 			}
 		})
 		b.Run(fmt.Sprint("first/hosts=", hosts), func(b *testing.B) {

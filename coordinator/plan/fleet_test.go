@@ -84,7 +84,7 @@ func newFleet(r *rand.Rand, hosts, each int, use float64, sizes ...int64) *fleet
 		}
 		for j, part := range parts {
 			w := &f.Workloads[i*each+j]
-			w.Name, w.Owner = fmt.Sprintf("w%d-%d", i, j), h.Name
+			w.Name, w.Owner, w.Spec = fmt.Sprintf("w%d-%d", i, j), h.Name, independent
 			w.Status.State, w.Status.RSS = workload.Running, int64(part/sum*use*float64(size))
 			f.sims[h.Name].free -= w.Status.RSS
 			f.trees[w.Name] = &simTree{Workload: w, resent: r.Float64() / 2}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -17,22 +16,13 @@ import (
 // admission is about what the doctor's inspection and the opening of both sessions take.
 const admission = 500 * time.Millisecond
 
-// Seen is the doctor's result for a workload.
-type Seen struct {
-	Target string // a host that accepts it
-	Files  int64  // bytes of volumes that would be carried
-	With   string // the workloads that would move with it, between spaces
-	Cold   bool   // it would move cold
-}
-
-// Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
-// keyed by workload.
-func Rehearse(spec api.PlanSpec, s State, examined map[string]Seen) api.DrainReport {
-	report, _ := rehearse(spec, s, examined)
+// Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration.
+func Rehearse(spec api.PlanSpec, s State) api.DrainReport {
+	report, _ := rehearse(spec, s)
 	return report
 }
 
-func rehearse(spec api.PlanSpec, s State, examined map[string]Seen) (api.DrainReport, *decision) {
+func rehearse(spec api.PlanSpec, s State) (api.DrainReport, *decision) {
 	d := newDecision(api.Plan{Spec: withDefaults(spec), Started: s.Now}, s)
 	d.liftLimits()
 	for _, host := range spec.Drained() {
@@ -40,71 +30,98 @@ func rehearse(spec api.PlanSpec, s State, examined map[string]Seen) (api.DrainRe
 		cordoned := *h.Host
 		cordoned.Cordoned, h.Host = true, &cordoned
 	}
-	items := d.firstItems()
-	for i, item := range items {
-		w := d.workload(item.Workload)
-		to, why := "", gone(w)
-		switch {
-		case why.Code != "":
-		case w.Migration != "":
-			why = d.awaitMigration(w)
-		default:
-			to, why = d.eventualTarget(item, w, examined[w.Name])
-			why = d.orStays(w, why)
-		}
-		if to == "" {
-			if items[i].Reason, items[i].Reasons = why.Text, []reason.Reason{why}; why.Code != reason.WaitsForMigration {
-				items[i].State = skipped
-			}
+	d.plan.Items = d.firstItems()
+	d.arrange()
+	for i := range d.plan.Items {
+		if _, follows := d.headOf[i]; follows {
 			continue
 		}
-		if items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to; examined[w.Name].Cold {
-			items[i].Options.Mode, items[i].Reason = migration.Cold, "cold: it is stopped, and started there"
+		to, why := d.eventualTarget(i)
+		d.predict(i, to, why)
+		for _, follower := range d.followers[i] {
+			if why.Code != reason.WaitsForMigration {
+				why = d.staysWith(follower, i)
+			}
+			d.predict(follower, to, why)
 		}
+	}
+	return api.DrainReport{Items: d.plan.Items, Forecast: d.forecast(d.plan.Items)}, d
+}
+
+// predict notes that an item would go to a host, or else why it would not.
+func (d *decision) predict(i int, to string, why reason.Reason) {
+	item, w := &d.plan.Items[i], d.workloadAt(i)
+	if to == "" {
+		item.Reason, item.Reasons = why.Text, []reason.Reason{why}
+		if why.Code != reason.WaitsForMigration {
+			item.State = skipped
+		}
+		return
+	}
+	item.From, item.To, d.bound[w.Name] = w.Owner, to, to
+	if d.s.Seen[w.Name].Cold {
+		item.Options.Mode, item.Reason = migration.Cold, "cold: it is stopped, and started there"
+	}
+	if d.partyAt(i) == nil { // a party has claimed its room
 		h := d.fleet.Host(to)
 		h.Reserved += workload.Rebuilt(w.Status.Memory()) // the next move can wait until the store is gone
 		h.Workloads++
 	}
-	return api.DrainReport{Items: items, Forecast: d.forecast(items, examined)}, d
 }
 
 // eventualTarget returns where an item would go after the moves under way, or why it could not.
-func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, examined Seen) (string, reason.Reason) {
+func (d *decision) eventualTarget(i int) (string, reason.Reason) {
+	w, p := d.workloadAt(i), d.partyOf[i]
+	switch {
+	case gone(w).Code != "":
+		return "", gone(w)
+	case w.Migration != "":
+		return "", d.awaitMigration(w)
+	case p == nil:
+		to, why := d.eventualTargetAlone(d.plan.Items[i], w)
+		return to, d.orStays(i, why)
+	case p.obstacles[i].Code != "":
+		return "", d.orStays(i, p.obstacles[i])
+	case p.stays.Code != "":
+		return "", p.stays
+	}
+	return p.target, p.noTarget
+}
+
+// eventualTargetAlone is eventualTarget for an item without a party.
+func (d *decision) eventualTargetAlone(item api.PlanResult, w *api.Workload) (string, reason.Reason) {
 	q := d.question(item, w)
 	if item.To != Anywhere {
 		to, why, _ := d.named(item.To, q)
 		return to, why
 	}
-	if why := refusedEverywhere(q); why.Code != "" {
+	if why := d.refusedEverywhere(q); why.Code != "" {
 		return "", why
 	}
-	if host := d.leader(w, strings.Fields(examined.With)); host != "" && q.Exclude[host] == "" {
-		return host, reason.Reason{}
-	}
-	if examined.Target != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
-		if _, ok := d.fleet.Host(examined.Target).Fit(q); ok {
-			return examined.Target, reason.Reason{}
+	if seen := d.s.Seen[w.Name].Target; seen != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
+		if _, ok := d.fleet.Host(seen).Fit(q); ok {
+			return seen, reason.Reason{}
 		}
 	}
 	if c := d.choose(q, item, w); c.Soon != "" || c.Now != "" {
 		return cmp.Or(c.Soon, c.Now), reason.Reason{}
 	}
 	text, _ := d.fleet.WhyNot(q)
-	return "", noHost(text)
+	return "", d.noHost(w, text)
 }
 
 // forecast adds up the work of every link, group and limit. The plan takes as long as the busiest of them.
-func (d *decision) forecast(items []api.PlanResult, examined map[string]Seen) *api.PlanForecast {
-	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves(examined)
+func (d *decision) forecast(items []api.PlanResult) *api.PlanForecast {
+	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves()
 	work, rest := map[string]time.Duration{}, map[string]time.Duration{}
 	for _, item := range items {
 		if item.From == "" {
 			continue
 		}
 		w, options, source := d.workload(item.Workload), item.Options.Resolved(), d.fleet.Host(item.From)
-		bytes, pause := w.Status.RSS+examined[w.Name].Files, pauseOf(item, last[w.Name])
+		bytes, pause := w.Status.RSS+d.s.Seen[w.Name].Files, pauseOf(item, last[w.Name])
 		if options.IsCold() {
-			bytes = examined[w.Name].Files
+			bytes = d.s.Seen[w.Name].Files
 		}
 		if f.Moves, f.Bytes = f.Moves+1, f.Bytes+bytes; pause > f.Pause {
 			f.Pause, f.PauseOf, f.PauseMeasured = pause, w.Name, last[w.Name] != nil
@@ -164,11 +181,11 @@ func pauseOf(item api.PlanResult, last *api.Migration) time.Duration {
 }
 
 // lastMoves returns the newest migration of each workload whose pause was measured, of the kind that it would make.
-func (d *decision) lastMoves(examined map[string]Seen) map[string]*api.Migration {
+func (d *decision) lastMoves() map[string]*api.Migration {
 	last := map[string]*api.Migration{}
 	for i := range d.s.Migrations {
 		m := &d.s.Migrations[i]
-		if m.Blackout > 0 && m.Options.IsCold() == examined[m.Workload].Cold && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
+		if m.Blackout > 0 && m.Options.IsCold() == d.s.Seen[m.Workload].Cold && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
 			last[m.Workload] = m
 		}
 	}

@@ -37,6 +37,8 @@ func (c *cluster) carryOut(actions []Action) {
 			c.plan.Items[a.Index] = a.Item
 		case Start:
 			c.startMove(a)
+		case Check:
+			c.checkMove(a)
 		case SetState:
 			if a.From != c.plan.State || i != len(actions)-1 {
 				c.t.Fatalf("%s -> %s in state %s, action %d of %d", a.From, a.To, c.plan.State, i+1, len(actions))
@@ -52,6 +54,14 @@ func (c *cluster) carryOut(actions []Action) {
 			c.host(a.Host, func(h *api.Host) { h.Cordoned = true })
 		}
 	}
+}
+
+func (c *cluster) checkMove(a Check) {
+	if rapid.IntRange(0, 9).Draw(c.t, "refused") == 0 {
+		c.refuse(a.Workload, a.To, "no")
+		return
+	}
+	c.passed(a.To, a.Workload)
 }
 
 func (c *cluster) startMove(a Start) {

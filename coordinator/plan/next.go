@@ -31,11 +31,27 @@ type State struct {
 	Starting map[Move]string
 	// Delayed holds the moves that failed to start for a temporary reason.
 	Delayed map[Move]Delay
+	// Seen holds the doctor's last result for each workload that it has checked, and Checking the target for which it is
+	// checking one now.
+	Seen     map[string]Seen
+	Checking map[string]string
+	// Claims are those of the other plans.
+	Claims []Claim
+	// Split treats every plan as if it had api.PlanSpec.Split.
+	Split bool
 	// Forbidden says why a scheduled plan must not begin. That run fails, and changes nothing.
 	Forbidden reason.Reason
 
 	index *index
 	links links
+}
+
+// Seen is the doctor's result for a workload.
+type Seen struct {
+	Target string   // a host that accepts it; "" after a refusal
+	Files  int64    // bytes of volumes that would be carried
+	Set    []string // the workloads of its move, itself included
+	Cold   bool     // it would move cold
 }
 
 // Delay says why a move could not begin, and when it is tried again.
@@ -65,7 +81,10 @@ func Next(p api.Plan, s State) []Action {
 	case api.PlanRunning:
 		d.settle()
 		d.find()
+		d.arrange()
 		d.giveUp()
+		d.reunite()
+		d.check()
 		d.begin()
 		d.end()
 	case api.PlanPaused:
@@ -147,20 +166,28 @@ func (d *decision) settle() {
 	}
 }
 
-// giveUp skips what waits when nothing new may begin: the deadline has passed, or something failed and the plan stops
-// at that.
+// stopped says why nothing new may begin: the deadline has passed, or something failed and the plan stops at that.
+func (d *decision) stopped() reason.Reason {
+	if d.late() {
+		return reason.New(reason.DeadlinePassed, "the deadline passed").WithCommand("run the plan again, with a longer deadline")
+	}
+	if d.plan.Spec.OnFailure == onFailureContinue {
+		return reason.Reason{}
+	}
+	if first := d.firstFailed(); first != nil {
+		return reason.New(reason.PlanStopped, "the plan stopped when %s failed", first.Workload)
+	}
+	return reason.Reason{}
+}
+
+// giveUp skips what waits once the plan has stopped.
 func (d *decision) giveUp() {
-	var why reason.Reason
-	switch first := d.firstFailed(); {
-	case d.late():
-		why = reason.New(reason.DeadlinePassed, "the deadline passed").WithCommand("run the plan again, with a longer deadline")
-	case first != nil && d.plan.Spec.OnFailure != onFailureContinue:
-		why = reason.New(reason.PlanStopped, "the plan stopped when %s failed", first.Workload)
-	default:
+	why := d.stopped()
+	if why.Code == "" {
 		return
 	}
 	for i, item := range d.plan.Items {
-		if item.State == waiting {
+		if item.State == waiting && !d.finishes(d.partyAt(i)) {
 			d.mark(i, d.withState(item, skipped, why))
 		}
 	}
@@ -168,15 +195,13 @@ func (d *decision) giveUp() {
 
 // begin starts what waits, in order, as far as limits and placement allow.
 func (d *decision) begin() {
-	if d.late() {
-		return
-	}
 	var full reason.Reason
 	for _, i := range d.order() {
 		if full.Code == "" {
 			full = d.planFull()
 		}
 		switch item := d.plan.Items[i]; {
+		case d.late() && !d.finishes(d.partyAt(i)):
 		case d.starting[item.Workload]:
 			d.wait(i, reason.New(reason.WaitsForDoctor, "the doctor is looking whether it can move"))
 		case !d.mayBegin(item):
@@ -191,9 +216,18 @@ func (d *decision) begin() {
 	}
 }
 
+// partyAt returns the party of an item that is yet to leave, or nil.
+func (d *decision) partyAt(i int) *party {
+	if head, follows := d.headOf[i]; follows {
+		return d.partyOf[head]
+	}
+	return d.partyOf[i]
+}
+
 // beginItem starts one item, or says why it waits, cannot be moved or need not be.
 func (d *decision) beginItem(i int, item api.PlanResult) {
 	w := d.workload(item.Workload)
+	head, follows := d.headOf[i]
 	known, why := w.Name != "", gone(w)
 	switch {
 	case !known && d.isDrain():
@@ -209,11 +243,14 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 		d.setItem(i, item, d.cannot(), why)
 	case w.Migration != "":
 		d.setItem(i, item, waiting, d.awaitMigration(w))
-	case d.leader(w, nil) != "":
-		d.awaited[AnyMove] = true
-		d.waitAndKeepOpen(i, reason.New(reason.WaitsForSet, "it moves with another service of its set"))
+	case follows && item.State == movedBack:
+	case follows && d.givenUp(head):
+		d.setItem(i, item, skipped, d.staysWith(i, head))
+	case follows, d.leader(w) != "":
+		d.waitAndKeepOpen(i, d.awaitSet())
 	case w.Status.End.Restarts():
 		d.setItem(i, item, waiting, restarting(w))
+	case d.heldByParty(i, item):
 	default:
 		if why := d.heldBack(w); why.Code != "" {
 			d.waitAndKeepOpen(i, why)
@@ -240,7 +277,8 @@ func (d *decision) end() {
 		}
 	}
 	if slices.ContainsFunc(d.plan.Spec.Drained(), func(host string) bool { return !d.empty(host) }) {
-		if d.plan.Spec.Deadline > 0 && !d.late() {
+		undone := slices.ContainsFunc(d.parties, func(p *party) bool { return p.undone })
+		if d.plan.Spec.Deadline > 0 && !d.late() && !undone {
 			return // something may yet change: memory, a fixed host, a person's hand
 		}
 		to = api.PlanFailed
@@ -300,6 +338,8 @@ func (d *decision) returnItem(i int, item api.PlanResult) {
 		d.setItem(i, item, failed, notBack(gone(w)))
 	case w.Migration != "":
 		d.setItem(i, item, moved, notYetBack(d.awaitMigration(w)))
+	case d.leader(w) != "":
+		d.wait(i, notYetBack(d.awaitSet()))
 	default:
 		if why := cmp.Or(d.planFull(), d.heldBack(w)); why.Code != "" {
 			d.wait(i, notYetBack(why))

@@ -35,10 +35,13 @@ func (w *world) host(name string, change func(*api.Host)) *world {
 	return w
 }
 
-// on puts running workloads of 64 MiB on a host.
+// independent is the spec of a workload that shares nothing with its host.
+var independent = workload.Spec{Kind: workload.Run, Rootfs: "/srv/root", Network: "inner"}
+
+// on puts running, independent workloads of 64 MiB on a host.
 func (w *world) on(host string, names ...string) *world {
 	for _, n := range names {
-		x := api.Workload{Name: n, Owner: host, Epoch: 1}
+		x := api.Workload{Name: n, Owner: host, Epoch: 1, Spec: independent}
 		x.Status.State, x.Status.RSS = workload.Running, 64*mib
 		w.Workloads = append(w.Workloads, x)
 	}
@@ -97,6 +100,8 @@ func said(actions []Action) string {
 		switch a := a.(type) {
 		case Start:
 			lines = append(lines, fmt.Sprintf("start %s (%s) to %s", a.Item.Workload, a.Was, a.To))
+		case Check:
+			lines = append(lines, fmt.Sprintf("check %s on %s", a.Workload, a.To))
 		case Mark:
 			lines = append(lines, strings.TrimSuffix(fmt.Sprintf("mark %d %s %s: %s", a.Index, a.Item.Workload, a.Item.State, a.Item.Reason), ": "))
 		case SetState:

@@ -1,15 +1,18 @@
 package plan
 
 import (
+	"cmp"
+
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 )
 
 // place starts an item on the host it names or on the best there is, or says why it cannot be yet or at all.
 func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
-	to, why, transient := d.target(item, w)
+	to, why, transient := d.target(i, item, w)
 	switch {
 	case to != "":
 		item.From, item.To = w.Owner, to
@@ -19,26 +22,38 @@ func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
 	case transient:
 		d.setItem(i, item, waiting, why)
 	default:
-		d.setItem(i, item, d.cannot(), d.orStays(w, why))
+		d.setItem(i, item, d.cannot(), d.orStays(i, why))
 	}
 }
 
 // orStays returns why a workload cannot move, unless a drain leaves it on its host on purpose.
-func (d *decision) orStays(w *api.Workload, why reason.Reason) reason.Reason {
-	if !d.isDrain() || w.Spec.Fallback != workload.Stay {
+func (d *decision) orStays(i int, why reason.Reason) reason.Reason {
+	w := d.workloadAt(i)
+	if !d.mayStay(w) {
 		return why
 	}
 	return reason.New(reason.WorkloadStays, "it cannot move, and stays: it goes down with %s, and starts when that has booted", w.Owner).
-		WithCommand("drover doctor %s --to anywhere says why", w.Name)
+		WithCommand("drover doctor %s --to %s says why", w.Name, d.askedTarget())
+}
+
+// askedTarget returns the target for advice about a move whose host the plan chooses: one that was named, if any was.
+func (d *decision) askedTarget() string {
+	if named := d.plan.Spec.DrainTo; len(named) > 0 {
+		return named[0]
+	}
+	return Anywhere
 }
 
 // target returns the host for an item, or "" with the reason and whether it may pass by itself.
-func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why reason.Reason, transient bool) {
+func (d *decision) target(i int, item api.PlanResult, w *api.Workload) (to string, why reason.Reason, transient bool) {
 	q := d.question(item, w)
+	if p := d.partyOf[i]; p != nil && p.target != "" {
+		return d.withParty(p, q)
+	}
 	if item.To != Anywhere && !d.isDrain() {
 		return d.named(item.To, q)
 	}
-	if why := refusedEverywhere(q); why.Code != "" {
+	if why := d.refusedEverywhere(q); why.Code != "" {
 		return "", why, false
 	}
 	switch c := d.choose(q, item, w); {
@@ -55,7 +70,7 @@ func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why 
 		return "", d.waitsForTurn("each host that could take it is busy"), true
 	}
 	text, transient := d.fleet.WhyNot(q)
-	return "", noHost(text), transient
+	return "", d.noHost(w, text), transient
 }
 
 // hangs reports whether a host is at its limit with moves that were decided long ago. Such a host is not worth waiting
@@ -66,10 +81,10 @@ func (d *decision) hangs(host string) bool {
 }
 
 // refusedEverywhere says that the doctor's objection is to the workload itself; it has no code if there is none.
-func refusedEverywhere(q placement.Question) reason.Reason {
+func (d *decision) refusedEverywhere(q placement.Question) reason.Reason {
 	if why := q.Exclude[Anywhere]; why != "" {
 		return reason.New(reason.NoHostFits, "no host can take it: %s", why).
-			WithCommand("drover doctor %s --to anywhere says how to mend it", q.Workload)
+			WithCommand("drover doctor %s --to %s says how to mend it", q.Workload, d.askedTarget())
 	}
 	return reason.Reason{}
 }
@@ -96,9 +111,12 @@ func (d *decision) named(host string, q placement.Question) (to string, why reas
 }
 
 func (d *decision) placeBack(i int, item api.PlanResult, w *api.Workload) {
-	to, why, transient := d.named(item.From, d.question(item, w))
+	q := d.question(item, w)
+	q.Only = nil
+	to, why, transient := d.named(item.From, q)
 	switch {
 	case to != "":
+		item.Options.Clients = workerapi.LeaveClients // it goes back to where they have known it
 		d.start(i, item, w, to)
 	case why.Code == reason.WaitsForTurn:
 		d.wait(i, notYetBack(why))
@@ -122,11 +140,7 @@ func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Ques
 		if state := member.Status.State; member.Name == w.Name || state == workload.Exited || state == workload.Lost {
 			continue
 		}
-		host, moves := d.bound[member.Name]
-		if !moves {
-			host = member.Owner
-		}
-		q.Mates = append(q.Mates, host)
+		q.Mates = append(q.Mates, cmp.Or(d.bound[member.Name], d.expected[member.Name], member.Owner))
 	}
 	q.With, _ = d.set(w)
 	return q.Needing(w.Status.Memory(), item.Options.MayBeLean(source.Engine))

@@ -133,9 +133,12 @@ func restarting(w *api.Workload) reason.Reason {
 }
 
 // noHost says why none of the hosts can take a workload.
-func noHost(whyNot string) reason.Reason {
-	return reason.New(reason.NoHostFits, "no host can take it: %s", whyNot).
-		WithCommand("uncordon or fix one of them (drover doctor SERVICE --to HOST says how), or let another host join")
+func (d *decision) noHost(w *api.Workload, whyNot string) reason.Reason {
+	why := reason.New(reason.NoHostFits, "no host can take it: %s", whyNot)
+	if named := d.askedTarget(); named != Anywhere {
+		return why.WithCommand("uncordon or fix %s (drover doctor %s --to %[1]s says how), or name another host", named, w.Name)
+	}
+	return why.WithCommand("uncordon or fix one of them (drover doctor %s --to HOST says how), or let another host join", w.Name)
 }
 
 // undone says why a migration was rolled back.
@@ -209,4 +212,14 @@ func explain(item api.PlanResult, now reason.Reason) []reason.Reason {
 		return []reason.Reason{{Code: reason.Uncoded, Text: item.Reason}}
 	}
 	return nil
+}
+
+// Innocent reports whether an item has stayed or gone back only because another could not move.
+func Innocent(item api.PlanResult) bool {
+	return item.State == movedBack || reason.Find(item.Reasons, reason.StaysWithOthers).Code != ""
+}
+
+// HeldByParty reports whether an item would not have stayed or gone back with api.PlanSpec.Split.
+func HeldByParty(item api.PlanResult) bool {
+	return item.State == movedBack || reason.Find(item.Reasons, reason.StaysWithOthers).Command != ""
 }

@@ -6,19 +6,90 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 )
 
 // otherMembers returns the other members of a workload's set.
-func (d *decision) otherMembers(w *api.Workload) []string {
-	return slices.DeleteFunc(slices.Clone(d.sets[w.Labels[api.SetLabel]]), func(name string) bool { return name == w.Name })
+func (x *index) otherMembers(w *api.Workload) []string {
+	return slices.DeleteFunc(slices.Clone(x.sets[w.Labels[api.SetLabel]]), func(name string) bool { return name == w.Name })
 }
 
-// leader returns the host to which another workload is about to take w along, or "". found are those that the doctor
-// has tied to it.
-func (d *decision) leader(w *api.Workload, found []string) string {
-	for _, name := range append(d.otherMembers(w), found...) {
-		if host, moves := d.bound[name]; moves && d.workload(name).Owner == w.Owner {
+// Mates returns the workloads that a move of the named one would take along, as far as is known: the members of its set on
+// its host, and those that the doctor has tied to it.
+func (s State) Mates(name string) []string {
+	x := s.Indexed().index
+	w := x.workload(name)
+	return slices.DeleteFunc(append(x.otherMembers(w), s.Seen[name].Set...), func(other string) bool {
+		return other == name || x.workload(other).Owner != w.Owner
+	})
+}
+
+// findHeads gives each set that is yet to leave a head: its first item, or rather the first that must not stay. Only
+// heads are checked and started, and only they have the doctor's reasons.
+func (d *decision) findHeads() {
+	var inSets []int
+	open := map[string]int{}
+	for i := range d.plan.Items {
+		w := d.workloadAt(i)
+		if r, ok := d.routeOf(i); ok && w.Owner == r.from && (len(d.s.Seen[w.Name].Set) > 1 || len(d.otherMembers(w)) > 0) {
+			inSets = append(inSets, i)
+			open[w.Name] = i
+		}
+	}
+	for _, mayStay := range []bool{false, true} {
+		for _, head := range inSets {
+			w := d.workloadAt(head)
+			if _, isOpen := open[w.Name]; !isOpen || d.mayStay(w) != mayStay {
+				continue
+			}
+			delete(open, w.Name)
+			for _, name := range d.s.Mates(w.Name) {
+				if i, isOpen := open[name]; isOpen {
+					delete(open, name)
+					d.headOf[i] = head
+					d.followers[head] = append(d.followers[head], i)
+				}
+			}
+		}
+	}
+}
+
+// setAt returns the workload of an item, and those of its followers.
+func (d *decision) setAt(i int) []*api.Workload {
+	all := []*api.Workload{d.workloadAt(i)}
+	for _, follower := range d.followers[i] {
+		all = append(all, d.workloadAt(follower))
+	}
+	return all
+}
+
+// givenUp reports whether a head does not move, as things stand.
+func (d *decision) givenUp(head int) bool {
+	item := d.plan.Items[head]
+	return item.State == skipped || item.State == movedBack || d.failedForGood(item)
+}
+
+// staysWith says why a follower does not move. It does not repeat its head's reason.
+func (d *decision) staysWith(i, head int) reason.Reason {
+	why := reason.New(reason.StaysWithOthers, "it stays with %s, of its set", d.plan.Items[head].Workload)
+	if reason.Find(d.plan.Items[head].Reasons, reason.WorkloadStays).Code != "" {
+		why = d.orStays(i, why)
+		why.Command = ""
+	}
+	return why
+}
+
+// awaitSet makes the plan wait for the move that takes a workload along, and returns the reason.
+func (d *decision) awaitSet() reason.Reason {
+	d.awaited[AnyMove] = true
+	return reason.New(reason.WaitsForSet, "it moves with another service of its set")
+}
+
+// leader returns the host to which another workload is about to take w along, or "".
+func (d *decision) leader(w *api.Workload) string {
+	for _, name := range d.s.Mates(w.Name) {
+		if host, moves := d.bound[name]; moves {
 			return host
 		}
 	}

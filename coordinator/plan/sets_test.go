@@ -25,7 +25,7 @@ func TestADrainStartsASetOnceAndPredictsOneHostForIt(t *testing.T) {
 		})
 	}
 	spec := Drain(api.DrainRequest{Host: "a"})
-	items := Rehearse(spec, s, nil).Items
+	items := Rehearse(spec, s).Items
 	for _, item := range items {
 		if item.From != "a" || item.To != items[0].To {
 			t.Errorf("%s would go to %q, and %s to %q: %s", item.Workload, item.To, items[0].Workload, items[0].To, item.Reason)

@@ -24,12 +24,12 @@ type Wave struct {
 }
 
 // Rehearse is the function Rehearse for each drain, from the state that the earlier ones would leave.
-func (ws Waves) Rehearse(s State, examined map[string]Seen) (all []Wave) {
+func (ws Waves) Rehearse(s State) (all []Wave) {
 	s.Hosts, s.Workloads, s.Owned = slices.Clone(s.Hosts), slices.Clone(s.Workloads), maps.Clone(s.Owned)
-	examined = maps.Clone(examined)
-	for name, one := range examined {
+	s.Seen = maps.Clone(s.Seen)
+	for name, one := range s.Seen {
 		one.Target = "" // it may be that of another wave
-		examined[name] = one
+		s.Seen[name] = one
 	}
 	turn, hosts := map[string]int{}, map[string]*api.Host{}
 	for n, spec := range ws.Drains {
@@ -46,8 +46,8 @@ func (ws Waves) Rehearse(s State, examined map[string]Seen) (all []Wave) {
 			hosts[h.Name] = h
 		}
 		s.index = nil
-		report, d := rehearse(spec, s, examined)
-		wave := Wave{Items: report.Items, Moves: d.ways(report.Items, examined, n+1)}
+		report, d := rehearse(spec, s)
+		wave := Wave{Items: report.Items, Moves: d.ways(report.Items, n+1)}
 		if report.Forecast != nil {
 			wave.Takes = report.Forecast.Takes
 		}
@@ -72,8 +72,8 @@ func (ws Waves) Rehearse(s State, examined map[string]Seen) (all []Wave) {
 }
 
 // ways says what a rehearsed drain does with each workload that lives.
-func (d *decision) ways(items []api.PlanResult, examined map[string]Seen, wave int) (all []api.MaintenanceMove) {
-	last := d.lastMoves(examined)
+func (d *decision) ways(items []api.PlanResult, wave int) (all []api.MaintenanceMove) {
+	last := d.lastMoves()
 	for _, item := range items {
 		w := d.workload(item.Workload)
 		m := api.MaintenanceMove{Workload: w.Name, Wave: wave, From: w.Owner, Way: api.WayLive}

@@ -1,6 +1,10 @@
 package record
 
-import "slices"
+import (
+	"slices"
+
+	"drover/coordinator/api"
+)
 
 // maxDrained bounds Workload.Drained.
 const maxDrained = 8
@@ -19,4 +23,12 @@ func (s *State) drainedAfter(m Migration, w Workload) []string {
 		return nil
 	}
 	return slices.Concat(before[max(0, len(before)+1-maxDrained):], []string{m.Source})
+}
+
+// TakesBack reports whether a running drain brings a workload back to a host that it empties. The host's cordon does not
+// keep such a move out.
+func (s *State) TakesBack(plan, name, host string) bool {
+	p := s.Plans[plan]
+	return s.undoesDrains() && p.State == api.PlanRunning && slices.Contains(p.Spec.Drained(), host) &&
+		slices.Contains(s.Workloads[name].Drained, host)
 }

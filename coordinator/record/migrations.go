@@ -69,7 +69,7 @@ func (a Admit) check(s *State) error {
 		return conflict("%s is at epoch %d, not %d", a.Workload, w.Epoch, a.Epoch)
 	case w.Life != Started:
 		return conflict("%s is %s: only a service that lives can be moved", a.Workload, w.Life)
-	case target.Cordoned:
+	case target.Cordoned && !s.TakesBack(a.Plan, a.Workload, a.Target):
 		return conflict("host %s is cordoned", a.Target).WithNext("drover uncordon %s", a.Target)
 	}
 	return s.GroupAllows(w)

@@ -26,6 +26,12 @@ func forPrevious(change Change) Change {
 	case Resolve:
 		c.Answers = previousAnswers(c.Answers)
 		return c
+	case PlanPut:
+		c.Plan.Spec.Split = false // at this level every plan splits
+		return c
+	case MaintenancePut:
+		c.Spec.Split = false
+		return c
 	case MaintenanceStep:
 		c.Hosts = maps.Clone(c.Hosts)
 		for i, h := range c.Hosts {

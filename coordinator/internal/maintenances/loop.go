@@ -122,6 +122,7 @@ func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 			}
 		}
 	})
+	f.Midway = m.Spec.Window != "" && f.Plan.State == api.PlanRunning && ms.plans.Midway(f.Plan)
 	return f
 }
 

@@ -28,26 +28,7 @@ func (mv *Moves) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migra
 
 // MigrateIf is like Migrate, but lets the callback agrees veto the move after the doctor has inspected the tree.
 func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
-	if err := req.Options.Check(); err != nil {
-		return api.Migration{}, err
-	}
-	w, err := mv.movableWithProject(ctx, req)
-	if err == nil && mv.dryRuns.Taken(req.Workload) {
-		err = errDryRun(req.Workload)
-	}
-	if err != nil {
-		return api.Migration{}, err
-	}
-	if err := mv.mayAdmitCold(ctx, w, req); err != nil && req.Options.IsCold() {
-		return api.Migration{}, err
-	}
-	exam, err := mv.Examine(ctx, w, req)
-	if err == nil && exam.Cold() {
-		err = mv.mayAdmitCold(ctx, w, req)
-		for _, m := range exam.otherMembers {
-			err = cmp.Or(err, mv.mayAdmitCold(ctx, m.Workload, req))
-		}
-	}
+	w, exam, err := mv.Check(ctx, req)
 	if err == nil {
 		err = agrees(exam.Inventory)
 	}
@@ -58,6 +39,31 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 		return api.Migration{}, err
 	}
 	return mv.admit(ctx, w, req, exam)
+}
+
+// Check makes all checks of Migrate, and begins nothing.
+func (mv *Moves) Check(ctx context.Context, req api.MigrateRequest) (record.Workload, Examination, error) {
+	if err := req.Options.Check(); err != nil {
+		return record.Workload{}, Examination{}, err
+	}
+	w, err := mv.movableWithProject(ctx, req)
+	if err == nil && mv.dryRuns.Taken(req.Workload) {
+		err = errDryRun(req.Workload)
+	}
+	if err != nil {
+		return w, Examination{}, err
+	}
+	if err := mv.mayAdmitCold(ctx, w, req); err != nil && req.Options.IsCold() {
+		return w, Examination{}, err
+	}
+	exam, err := mv.Examine(ctx, w, req)
+	if err == nil && exam.Cold() {
+		err = mv.mayAdmitCold(ctx, w, req)
+		for _, m := range exam.otherMembers {
+			err = cmp.Or(err, mv.mayAdmitCold(ctx, m.Workload, req))
+		}
+	}
+	return w, exam, err
 }
 
 // Movable returns the workload, or an error if the record rules out moving it to that host.

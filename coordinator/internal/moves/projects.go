@@ -29,7 +29,13 @@ func (mv *Moves) movableWithProject(ctx context.Context, req api.MigrateRequest)
 			return record.Workload{}, err
 		}
 	}
-	return mv.Movable(req.Workload, req.To)
+	to := req.To
+	mv.node.Read(func(s *record.State) {
+		if s.TakesBack(req.Plan, req.Workload, to) {
+			to = Anywhere // its cordon does not count
+		}
+	})
+	return mv.Movable(req.Workload, to)
 }
 
 // packProjects packs the projects of all workloads of a move. A set may have several.

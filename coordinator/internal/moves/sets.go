@@ -185,6 +185,15 @@ func (e Examination) OtherMembers() (names []string) {
 	return names
 }
 
+// Inventories returns the inventories of the other members, by name.
+func (e Examination) Inventories() map[string]workerapi.Inventory {
+	all := map[string]workerapi.Inventory{}
+	for _, m := range e.otherMembers {
+		all[m.Name] = m.exam.Inventory
+	}
+	return all
+}
+
 // OwnFindings returns the findings without those about the other members.
 func (e Examination) OwnFindings() []workerapi.Finding {
 	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool { return f.Member != "" })

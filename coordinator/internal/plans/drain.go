@@ -78,7 +78,7 @@ func (ps *Plans) beginOrRehearse(ctx context.Context, spec api.PlanSpec, s plan.
 		}
 		return ps.rehearse(ctx, spec, s)
 	}
-	report := plan.Rehearse(spec, s, nil)
+	report := plan.Rehearse(spec, s)
 	p, err := ps.put(ctx, spec)
 	report.Plan = p.Spec.Name
 	return report, err

@@ -15,7 +15,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/model/reason"
 	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -23,7 +22,6 @@ import (
 
 const (
 	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
-	forgetAfter  = time.Minute // how long a doctor's refusal is remembered
 	startLimit   = time.Minute // for the doctor's inspection before one move
 	heavyFiles   = 128 << 20   // volumes of at least this many bytes affect a plan's pacing
 	marksAtOnce  = 100         // in one entry of the log
@@ -34,22 +32,16 @@ const (
 type planner struct {
 	*Plans
 	waker      waker
+	claims     map[string][]plan.Claim // by plan, from its last decision
 	admissions sync.WaitGroup
 	stirred    chan struct{} // has a value when an admission has ended
 
 	mu       sync.Mutex
-	refused  map[string]map[plan.Move]refusal    // by plan
-	delayed  map[string]map[plan.Move]plan.Delay // by plan
-	starting map[plan.Move]string                // moves that are being admitted, with their plan
-	settled  []string                            // plans of which an admission has ended since the loop's last pass
-	files    map[string]int64                    // by workload: see weigh
-	drilling base.Claims                         // plans that drill now
-}
-
-// refusal is the doctor's objection to one move.
-type refusal struct {
-	why string
-	at  time.Time
+	findings map[string]*findings // by plan
+	starting map[plan.Move]string // moves that are being admitted, with their plan
+	settled  []string             // plans of which an admission has ended since the loop's last pass
+	files    map[string]int64     // by workload: see weigh
+	drilling base.Claims          // plans that drill now
 }
 
 // runPlans begins the migrations that the plans call for, until ctx is done.
@@ -77,8 +69,8 @@ func (ps *Plans) runPlans(ctx context.Context) {
 func newPlanner(ps *Plans) *planner {
 	return &planner{
 		Plans: ps, waker: waker{plans: map[string]*watchedPlan{}}, stirred: make(chan struct{}, 1),
-		files:   map[string]int64{},
-		refused: map[string]map[plan.Move]refusal{}, delayed: map[string]map[plan.Move]plan.Delay{}, starting: map[plan.Move]string{},
+		files:  map[string]int64{},
+		claims: map[string][]plan.Claim{}, findings: map[string]*findings{}, starting: map[plan.Move]string{},
 	}
 }
 
@@ -94,7 +86,7 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 		if state.Forbidden, known = p.surveyed(ctx, pl); !known {
 			continue
 		}
-		state.Refused, state.Delayed = p.known(pl), p.delays(name)
+		p.recall(pl, &state)
 		actions := plan.Next(pl, state)
 		p.waits.Store(name, plan.Waits(actions))
 		took += time.Since(begun)
@@ -137,6 +129,7 @@ func (p *planner) duePlans(tick bool) (due []api.Plan, state plan.State) {
 	})
 	for _, name := range over {
 		p.forget(name)
+		delete(p.claims, name)
 	}
 	state = p.status.Join(e)
 	state.Starting, state.Files = starting, files
@@ -155,6 +148,10 @@ func (p *planner) advance(ctx context.Context, pl api.Plan, actions []plan.Actio
 		case plan.Mark, plan.Wait:
 		case plan.Await:
 			p.waker.plans[name].await = a
+		case plan.Claim:
+			p.claims[name] = append(p.claims[name], a)
+		case plan.Check:
+			p.check(ctx, pl, a)
 		case plan.Start:
 			move := plan.Move{Workload: a.Item.Workload, Host: a.To}
 			starting[move] = name
@@ -204,34 +201,38 @@ func (p *planner) begin(name string, m plan.Move) {
 	p.starting[m] = name
 }
 
-// settle ends an admission. It remembers a refusal by the doctor, so that the plan can try another host or give the
-// item up. Temporary failures are retried a little later.
+// settle ends an admission.
 func (p *planner) settle(name string, m plan.Move, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.starting, m)
-	before := p.delayed[name][m]
-	delete(p.delayed[name], m)
-	switch {
-	case err == nil:
-	case plan.Refusal(err):
-		if p.refused[name] == nil {
-			p.refused[name] = map[plan.Move]refusal{}
-		}
-		for _, m := range refusedMoves(m, err) {
-			p.refused[name][m] = refusal{err.Error(), time.Now()}
-		}
-	default:
-		if p.delayed[name] == nil {
-			p.delayed[name] = map[plan.Move]plan.Delay{}
-		}
-		why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err), Since: before.Why.Since}
-		if why.Since.IsZero() {
-			why.Since = time.Now().UTC()
-		}
-		p.delayed[name][m] = plan.Delay{Why: why, Until: time.Now().Add(planTick)}
-	}
+	p.findingsLocked(name).noteOutcome(m, err)
 	p.stirLocked(name)
+}
+
+// check has the doctor check a move in the background.
+func (p *planner) check(ctx context.Context, pl api.Plan, a plan.Check) {
+	name := pl.Spec.Name
+	p.mu.Lock()
+	found := p.findingsLocked(name)
+	found.checking[a.Workload] = a.To
+	p.mu.Unlock()
+	p.admissions.Go(func() {
+		asked, cancel := context.WithTimeout(link.WithPeer(ctx, caller(pl)), startLimit)
+		defer cancel()
+		_, exam, err := p.moves.Check(asked, api.MigrateRequest{Workload: a.Workload, To: a.To, Options: a.Options, Plan: name})
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		found.noteCheck(plan.Move{Workload: a.Workload, Host: a.To}, exam, err)
+		p.stirLocked(name)
+	})
+}
+
+func (p *planner) findingsLocked(name string) *findings {
+	if p.findings[name] == nil {
+		p.findings[name] = newFindings()
+	}
+	return p.findings[name]
 }
 
 // stirLocked wakes the loop to reevaluate the named plan.
@@ -324,38 +325,21 @@ func caller(pl api.Plan) pki.Principal {
 	return p
 }
 
-// known returns a plan's unexpired refusals. A workload's refusals expire together, so that its search through many
-// hosts terminates. Only a plan with a deadline repeats a long search.
-func (p *planner) known(pl api.Plan) map[plan.Move]string {
+// recall adds to a state what the doctor has said about a plan, and the claims of the others.
+func (p *planner) recall(pl api.Plan, s *plan.State) {
+	delete(p.claims, pl.Spec.Name)
+	s.Claims = slices.Concat(slices.Collect(maps.Values(p.claims))...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	refused, count, kept := p.refused[pl.Spec.Name], map[string]int{}, map[string]bool{}
-	for m, r := range refused {
-		count[m.Workload]++
-		if time.Since(r.at) <= forgetAfter || pl.Spec.Deadline == 0 && count[m.Workload] > manyRefusals {
-			kept[m.Workload] = true
-		}
-	}
-	maps.DeleteFunc(refused, func(m plan.Move, _ refusal) bool { return !kept[m.Workload] })
-	out := map[plan.Move]string{}
-	for m, r := range refused {
-		out[m] = r.why
-	}
-	return out
-}
-
-// delays returns why moves of a plan could not begin yet.
-func (p *planner) delays(name string) map[plan.Move]plan.Delay {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return maps.Clone(p.delayed[name])
+	found := p.findingsLocked(pl.Spec.Name)
+	found.expire(pl)
+	found.copyTo(s)
 }
 
 func (p *planner) forget(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.delayed, name)
-	delete(p.refused, name)
+	delete(p.findings, name)
 	p.waits.Delete(name)
 }
 

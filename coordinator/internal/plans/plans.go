@@ -5,6 +5,7 @@ package plans
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -106,6 +107,9 @@ func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error)
 		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
 			WithNext("drover drill SERVICE --name NAME --cron SCHEDULE makes such a plan")
 	}
+	if spec.DryRun {
+		return ps.tryOut(ctx, spec)
+	}
 	if spec.Drain == "" {
 		return ps.put(ctx, spec)
 	}
@@ -124,6 +128,41 @@ func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error)
 		ps.surveys.Store(spec.Name, survey{created: p.Created, done: true, left: left})
 	}
 	return ps.Plan(ctx, spec.Name)
+}
+
+// tryOut returns a plan with what its items would do if it began now.
+func (ps *Plans) tryOut(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
+	p, err := plan.New(spec, time.Now().UTC())
+	if err != nil {
+		return api.Plan{}, err
+	}
+	if err := ps.knows(p); err != nil {
+		return api.Plan{}, err
+	}
+	s := ps.stateOf(p)
+	for _, h := range s.Hosts {
+		for _, item := range p.Items {
+			if h.Cordoned && item.To == h.Name {
+				why := fmt.Sprintf("it is cordoned, and the plan would wait for drover uncordon %s", h.Name)
+				s.Refused[plan.Move{Workload: item.Workload, Host: h.Name}] = why
+			}
+		}
+	}
+	report, err := ps.beginOrRehearse(ctx, p.Spec, s, true)
+	p.Spec.DryRun, p.Items, p.Warnings = false, report.Items, report.Warnings
+	return p, err
+}
+
+// Midway is plan.Midway for a recorded plan.
+func (ps *Plans) Midway(p api.Plan) bool { return plan.Midway(p, ps.stateOf(p)) }
+
+// stateOf returns what a decision about a plan needs, without the doctor's findings.
+func (ps *Plans) stateOf(p api.Plan) plan.State {
+	var scope status.Scope
+	scope.Add(p)
+	s := ps.status.PlanState(scope)
+	s.Refused = map[plan.Move]string{}
+	return s
 }
 
 func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {

@@ -3,8 +3,9 @@ package plans
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -14,41 +15,22 @@ import (
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
-	"drover/internal/errs"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
-const (
-	// Limits on a dry run's concurrent inspections: per source host, and in total.
-	inspectionsPerHost = 8
-	maxInspections     = 128
-	// manyRefusals is the number of hosts that may refuse a workload before a dry run stops trying others.
-	manyRefusals = 32
-)
-
-// refusedMoves returns the moves that a refusal of m rules out: m itself, and for an UnmovableError any other target.
-func refusedMoves(m plan.Move, err error) []plan.Move {
-	if errors.As(err, new(moves.UnmovableError)) {
-		return []plan.Move{m, {Workload: m.Workload, Host: plan.Anywhere}}
-	}
-	return []plan.Move{m}
-}
-
 // rehearsal collects the doctor's findings during the dry run of a plan.
 type rehearsal struct {
-	mu        sync.Mutex
-	inspected map[plan.Move]error
-	refused   map[plan.Move]string
-	refusals  map[string]int // by workload
-	examined  map[string]plan.Seen
-	warnings  map[plan.Move][]api.Warning
+	mu sync.Mutex
+	*findings
+	asked    map[plan.Move]bool // also for the members that were checked with another
+	warnings map[plan.Move][]api.Warning
 }
 
 // rehearse reports what a plan would do, with the doctor's findings for each move.
 func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (report api.DrainReport, err error) {
-	warnings, err := ps.consult(ctx, spec.Name, s, func(s plan.State, examined map[string]plan.Seen) []api.PlanResult {
-		report = plan.Rehearse(spec, s, examined)
+	warnings, err := ps.consult(ctx, spec.Name, s, func(s plan.State) []api.PlanResult {
+		report = plan.Rehearse(spec, s)
 		return report.Items
 	})
 	report.Warnings = warnings
@@ -62,8 +44,8 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 		scope.Hosts = append(scope.Hosts, spec.Drained()...)
 	}
 	var items []api.PlanResult
-	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State, examined map[string]plan.Seen) []api.PlanResult {
-		all, items = ws.Rehearse(s, examined), nil
+	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State) []api.PlanResult {
+		all, items = ws.Rehearse(s), nil
 		for _, wave := range all {
 			items = append(items, wave.Items...)
 		}
@@ -85,46 +67,22 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 
 // consult asks the doctor to check the moves that predict returns, and returns the doctor's warnings. After a refusal
 // it calls predict again to choose other targets, as a real plan would.
-func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State, map[string]plan.Seen) []api.PlanResult) (warnings []api.Warning, _ error) {
-	s.Refused = map[plan.Move]string{}
-	r := rehearsal{inspected: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, examined: map[string]plan.Seen{}}
-	r.warnings = map[plan.Move][]api.Warning{}
+func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State) []api.PlanResult) ([]api.Warning, error) {
+	r := rehearsal{findings: newFindings(), asked: map[plan.Move]bool{}, warnings: map[plan.Move][]api.Warning{}}
+	maps.Copy(r.refused, s.Refused)
 	for {
-		items := predict(s, r.examined)
-		ask, sources := r.annotate(items)
+		r.giveUpLongSearches()
+		s.Refused, s.Seen = maps.Clone(r.refused), maps.Clone(r.seen)
+		items := predict(s)
+		ask, sources := r.open(items, s)
 		if len(ask) == 0 {
-			said := map[api.Warning]bool{} // a workload may move twice
-			for _, item := range items {
-				for _, w := range r.warnings[plan.Move{Workload: item.Workload, Host: item.To}] {
-					if !said[w] {
-						warnings, said[w] = append(warnings, w), true
-					}
-					for member := range strings.FieldsSeq(r.examined[item.Workload].With) { // a set's members may share one
-						said[api.Warning{Workload: member, Finding: w.Finding}] = true
-					}
-				}
-			}
-			return warnings, ctx.Err()
-		}
-		options := map[string]workerapi.MoveOptions{}
-		for _, item := range items {
-			options[item.Workload] = item.Options
+			return r.conclude(items), ctx.Err()
 		}
 		var inspections errgroup.Group
-		inspections.SetLimit(min(sources*inspectionsPerHost, maxInspections))
-		for _, move := range ask {
+		inspections.SetLimit(min(sources*plan.ChecksPerHost, plan.MaxChecks))
+		for _, item := range ask {
 			inspections.Go(func() error {
-				once, cancel := context.WithTimeout(ctx, startLimit)
-				defer cancel()
-				var examined moves.Examination
-				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
-				if err == nil && w.Owner == move.Host {                   // an earlier wave would have taken it away
-					r.accept(move)
-					return ctx.Err()
-				} else if err == nil {
-					examined, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: name})
-				}
-				r.note(move, examined, err)
+				ps.examine(ctx, &r, api.MigrateRequest{Workload: item.Workload, To: item.To, Options: item.Options, Plan: name})
 				return ctx.Err()
 			})
 		}
@@ -134,43 +92,86 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 	}
 }
 
-// annotate adds a wait reason to each item whose check failed temporarily. It returns the moves that the doctor has yet
-// to check, and the number of their source hosts.
-func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources int) {
-	from := map[string]bool{}
-	for i, item := range items {
-		move := plan.Move{Workload: item.Workload, Host: item.To}
-		switch err, known := r.inspected[move]; {
-		case item.From == "": // it does not move
-		case !known:
-			ask, from[item.From] = append(ask, move), true
-		case err != nil: // not refused: the plan would try again
-			why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)}
-			items[i].Reason, items[i].Reasons = why.Text, []reason.Reason{why}
+// examine adds the doctor's result for one move to a rehearsal.
+func (ps *Plans) examine(ctx context.Context, r *rehearsal, req api.MigrateRequest) {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	w, err := ps.moves.Movable(req.Workload, moves.Anywhere) // a return would lift its target's cordon
+	if err == nil && w.Owner == req.To {                     // an earlier wave would have taken it away
+		return
+	}
+	var exam moves.Examination
+	if err == nil {
+		exam, err = ps.moves.Examine(ctx, w, req)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	move := plan.Move{Workload: req.Workload, Host: req.To}
+	for _, member := range r.noteCheck(move, exam, err) {
+		r.asked[plan.Move{Workload: member, Host: req.To}] = true
+	}
+	r.warnings[move] = warningsOfSet(req.Workload, exam.Findings)
+}
+
+// warningsOfSet returns the warnings among a set's findings, each for the member that it is about. One that several
+// members share is returned once.
+func warningsOfSet(first string, all []workerapi.Finding) (warnings []api.Warning) {
+	for _, w := range api.WarningsOf(first, all) {
+		if w.Member != "" {
+			w.Workload, w.Detail, w.Member = w.Member, strings.TrimPrefix(w.Detail, w.Member+": "), ""
 		}
+		if !slices.ContainsFunc(warnings, func(said api.Warning) bool { return said.Finding == w.Finding }) {
+			warnings = append(warnings, w)
+		}
+	}
+	return warnings
+}
+
+// giveUpLongSearches refuses everywhere what many hosts have refused.
+func (r *rehearsal) giveUpLongSearches() {
+	count := r.refusals()
+	for m, why := range r.refused {
+		m.Host = plan.Anywhere
+		if count[m.Workload] >= manyRefusals && r.refused[m] == "" {
+			r.refused[m] = fmt.Sprintf("the best %d refuse it, and only a real drain asks the others; one of them: %s", manyRefusals, why)
+		}
+	}
+}
+
+// open returns the moves that the doctor has yet to check, one for each set, and the number of their source hosts.
+func (r *rehearsal) open(items []api.PlanResult, s plan.State) (ask []api.PlanResult, sources int) {
+	from := map[string]bool{}
+	for _, item := range items {
+		if item.From == "" || r.asked[plan.Move{Workload: item.Workload, Host: item.To}] {
+			continue
+		}
+		for _, name := range append(s.Mates(item.Workload), item.Workload) {
+			r.asked[plan.Move{Workload: name, Host: item.To}] = true
+		}
+		ask = append(ask, item)
+		from[item.From] = true
 	}
 	return ask, len(from)
 }
 
-func (r *rehearsal) accept(move plan.Move) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.inspected[move] = nil
-}
-
-func (r *rehearsal) note(move plan.Move, examined moves.Examination, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.inspected[move] = err; !plan.Refusal(err) {
-		r.warnings[move] = api.WarningsOf(move.Workload, examined.OwnFindings())
-		r.examined[move.Workload] = plan.Seen{Target: move.Host, Files: examined.Inventory.Dirty, With: strings.Join(examined.OtherMembers(), " "), Cold: examined.Cold()}
-		return
+// conclude adds a reason to each item whose check has failed temporarily, and returns the warnings about the moves.
+func (r *rehearsal) conclude(items []api.PlanResult) (warnings []api.Warning) {
+	said := map[api.Warning]bool{} // a workload may move twice
+	for i, item := range items {
+		move := plan.Move{Workload: item.Workload, Host: item.To}
+		found, checked := r.warnings[move]
+		if item.From == "" || !checked {
+			continue
+		}
+		if delay, failed := r.delayed[move]; failed { // the plan would try again
+			items[i].Reason, items[i].Reasons = delay.Why.Text, []reason.Reason{delay.Why}
+		}
+		for _, w := range found {
+			if !said[w] {
+				warnings = append(warnings, w)
+			}
+			said[w] = true
+		}
 	}
-	for _, m := range refusedMoves(move, err) {
-		r.refused[m] = err.Error()
-	}
-	if r.refusals[move.Workload]++; r.refusals[move.Workload] == manyRefusals {
-		move.Host = plan.Anywhere
-		r.refused[move] = fmt.Sprintf("the best %d refuse it, and only a real drain asks the others; the last: %v", manyRefusals, err)
-	}
+	return warnings
 }

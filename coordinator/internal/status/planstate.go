@@ -11,6 +11,7 @@ import (
 	"drover/coordinator/maintain"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
+	"drover/internal/protocol"
 )
 
 // Scope says which workloads a decision is about. The others are not looked at.
@@ -43,6 +44,7 @@ type Excerpt struct {
 func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	e := Excerpt{hosts: base.Sorted(s.Hosts), drainsNext: maintain.DrainsNext(s.Maintenances), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
+	e.state.Split = s.Level() == protocol.Previous // that record could neither keep the flag nor undo a drain
 	for name := range s.Hosts {
 		e.state.Owned[name] = len(s.Owned(name))
 	}

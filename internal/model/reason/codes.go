@@ -120,6 +120,7 @@ const (
 	WorkloadExited    = "workload-exited"
 	WorkloadFenced    = "workload-fenced"
 	WorkloadStays     = "workload-stays"
+	StaysWithOthers   = "stays-with-others"
 	WorkloadElsewhere = "workload-elsewhere"
 	PlanStopped       = "plan-stopped"
 	PlanCancelled     = "plan-cancelled"
@@ -244,6 +245,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WorkloadExited, "The service has ended, so there is nothing to move."},
 	{WorkloadFenced, "What the host has of the service is a stopped copy: it lives elsewhere."},
 	{WorkloadStays, "The service cannot move, and goes down with its host, as its --fallback says."},
+	{StaysWithOthers, "The service stays, because one of its set cannot move, or one that it may need or serve."},
 	{WorkloadElsewhere, "Somebody has moved the service to another host meanwhile."},
 	{PlanStopped, "The plan stops, or undoes what it did, because one of its moves failed."},
 	{PlanCancelled, "Somebody has cancelled the plan."},

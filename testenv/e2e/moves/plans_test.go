@@ -98,9 +98,11 @@ func aDrainMovesWhatCanMoveAndNamesTheRest(t *testing.T, g *ground) {
 	s := g.start(t, "movable", "alpha", 0, small)
 	g.Do(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/srv/only-here")
 
-	if a := g.Ask(t, "drain", "alpha"); !a.Is(errs.Failed) || !strings.Contains(a.Out, "rooted") || !strings.Contains(a.Out, "/srv/only-here") {
+	if a := g.Ask(t, "drain", "alpha"); !a.Is(errs.Failed) || !strings.Contains(a.Out, "rooted") || !strings.Contains(a.Out, "/srv/only-here") || !strings.Contains(a.Out, "--split") {
 		t.Errorf("the drain of a host that cannot be emptied does not fail with what stays and why: %s", a)
 	}
+	s.lives(t, "alpha")
+	g.Refuses(t, errs.Failed, []string{"1 move of 2"}, "drain", "alpha", "--split")
 	s.lives(t, "beta")
 
 	g.Refuses(t, errs.Conflict, []string{"alpha"}, "migrate", s.name, "--to", "alpha") // it is cordoned

@@ -42,7 +42,7 @@ var operators = []Event{
 
 	event(Procedure, "apply", 4, "definitions", "plan $W"),
 	event(Verb, "cordon", 4, "$H", "$H", "~$W ~~$W ~~~$W"),
-	event(Verb, "drain", 8, "$H "+pace+" {|--detach}", "$H {--at +1h|--start-within 2s --probation 300ms}"),
+	event(Verb, "drain", 8, "$H "+pace+" {|--detach|--split}", "$H {--at +1h|--start-within 2s --probation 300ms}"),
 	event(Verb, "rm group/pair", 4, ""),
 	event(Verb, "group set", 4, "pair --add job,$W {--apart host|--moving 1}"),
 	event(Verb, "host keep", 4, "$H backup-* {|--remove}"),

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/internal/model/reason"
 )
 
 // ways writes what a maintenance does, or has done, with each workload.
@@ -41,14 +43,20 @@ func (v Waves) forecast(w io.Writer, waves int) {
 	ways(w, f.Moves)
 	warnings(w, v.Warnings)
 	fmt.Fprintln(w)
-	stops := 0
+	stops, advice := 0, ""
+	var held []string
 	for _, m := range f.Moves {
 		if m.Way == api.WayNone && stops == 0 {
 			stops = m.Wave
 		}
-		if m.Why.Code != "" && m.Way != api.WayStays {
+		if m.Why.Code == reason.StaysWithOthers {
+			held, advice = append(held, m.Workload), cmp.Or(advice, m.Why.Command)
+		} else if m.Why.Code != "" && m.Way != api.WayStays {
 			Fact(w, "obstacle", fmt.Sprintf("%s on %s: %s", m.Workload, m.From, strings.TrimSuffix(OneLine(m.Why.Text)+"  → "+m.Why.Command, "  → ")))
 		}
+	}
+	if len(held) > 0 {
+		Fact(w, "held back", strings.TrimSuffix(some(held, 20)+", by those obstacles  → "+advice, "  → "))
 	}
 	if slices.ContainsFunc(f.Moves, func(m api.MaintenanceMove) bool { return m.Pause > 0 && !m.Measured }) {
 		Fact(w, "note", "~ marks a budget or a guess; the other pauses are those of the last moves")

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 func TestASetIsOneMoveOfAPlanUnlessAMemberFaresOtherwise(t *testing.T) {
@@ -38,5 +39,26 @@ func TestProgressThatHasNotChangedIsSeldomRepeated(t *testing.T) {
 	}
 	if strings.Count(out.String(), "\n") != 2 {
 		t.Errorf("it prints %q", &out)
+	}
+}
+
+func TestAReasonAndItsAdviceArePrintedOnce(t *testing.T) {
+	long := reason.Reason{Code: reason.NoHostFits, Text: strings.Repeat("a ring; ", 20), Command: "mend it"}
+	held := reason.Reason{Code: reason.StaysWithOthers, Text: "it stays", Command: "split them"}
+	var drain Drain
+	waves := Waves{Forecast: &api.MaintenanceForecast{}}
+	for i, why := range []reason.Reason{long, held, held, long} {
+		item := api.PlanItem{Workload: string(rune('a' + i))}
+		drain.Items = append(drain.Items, api.PlanResult{PlanItem: item, Reason: why.Text, Reasons: []reason.Reason{why}})
+		if i < 3 {
+			waves.Forecast.Moves = append(waves.Forecast.Moves, api.MaintenanceMove{Workload: item.Workload, Way: api.WayNone, Why: why})
+		}
+	}
+	for _, view := range []View{drain, waves} {
+		var text strings.Builder
+		view.WriteText(&text)
+		if got := text.String(); strings.Count(got, "a ring") != 20 || strings.Count(got, "mend it") != 1 || strings.Count(got, "split them") != 1 {
+			t.Errorf("it says:\n%s", got)
+		}
 	}
 }

@@ -1,9 +1,9 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -51,6 +51,9 @@ func (v Plan) write(w io.Writer, finished map[migration.ID]api.Migration) {
 		Fact(w, "limits", planLimits(s))
 		Fact(w, "on failure", s.OnFailure)
 	}
+	if s.Split {
+		Fact(w, "split", "it may part services that need each other")
+	}
 	Fact(w, "cron", CronText(s.Cron))
 	if s.Deadline > 0 {
 		Fact(w, "start within", Span(s.Deadline))
@@ -76,11 +79,16 @@ func (v CheckedPlan) WriteText(w io.Writer) {
 	Fact(w, "cron", CronText(v.Spec.Cron))
 	Fact(w, "would begin", Moment(v.NextRun))
 	var rows [][]string
-	for _, item := range v.Items {
-		rows = append(rows, []string{item.Workload, item.From, item.To, cmp.Or(item.Reason, "would move"+ifCold(item.Options.IsCold()))})
+	for i, why := range itemReasons(v.Items) {
+		item := v.Items[i]
+		if item.From != "" && len(item.Reasons) == 0 {
+			why = "would move" + ifCold(item.Options.IsCold())
+		}
+		rows = append(rows, []string{item.Workload, OrDash(item.From), item.To, why})
 	}
 	fmt.Fprintln(w)
 	Table(w, "SERVICE FROM TO RESULT", rows)
+	warnings(w, v.Warnings)
 	fmt.Fprintln(w, "nothing was changed")
 }
 
@@ -90,16 +98,41 @@ func moves(w io.Writer, items []api.PlanResult, finished map[migration.ID]api.Mi
 		head += " PAUSE"
 	}
 	var rows [][]string
-	for _, item := range items {
+	reasons := itemReasons(items)
+	for i, item := range items {
 		row := []string{item.Workload, OrDash(item.From), OrDash(item.To), item.State, OrDash(string(item.Migration))}
 		if m := finished[item.Migration]; m.Blackout > 0 {
 			row = append(row, Span(m.Blackout)+ifCold(m.Options.IsCold()))
 		} else if len(finished) > 0 {
 			row = append(row, "-")
 		}
-		rows = append(rows, append(row, ItemReason(item)))
+		rows = append(rows, append(row, reasons[i]))
 	}
 	Table(w, head+" REASON", rows)
+}
+
+// itemReasons returns each item's ItemReason. It does not repeat a long one, nor any advice.
+func itemReasons(items []api.PlanResult) []string {
+	const short = 80
+	all := make([]string, len(items))
+	firstWith, advised := map[string]string{}, map[string]bool{}
+	for i, item := range items {
+		if first, said := firstWith[item.Reason]; said && len(item.Reason) > short {
+			all[i] = "as for " + first
+			continue
+		}
+		firstWith[item.Reason] = item.Workload
+		if len(item.Reasons) > 0 {
+			command := item.Reasons[0].Command
+			if advised[command] {
+				item.Reasons = slices.Clone(item.Reasons)
+				item.Reasons[0].Command = ""
+			}
+			advised[command] = true
+		}
+		all[i] = ItemReason(item)
+	}
+	return all
 }
 
 // ItemReason says why a move waits or was not made, and what helps.
@@ -128,7 +161,7 @@ func (v Drain) WriteText(w io.Writer) {
 	}
 	warnings(w, v.Warnings)
 	if v.Forecast != nil {
-		planForecast(w, *v.Forecast)
+		planForecast(w, *v.Forecast, v.Items)
 	}
 	if v.Plan != "" {
 		fmt.Fprintf(w, "\nplan %s\ndrover watch %s\n", v.Plan, v.Plan)
@@ -145,13 +178,17 @@ func planLimits(s api.PlanSpec) string {
 	return fmt.Sprintf("%d at once, %d from a host, %d to a host", s.Parallel, s.PerSource, s.PerTarget)
 }
 
-func planForecast(w io.Writer, f api.PlanForecast) {
+func planForecast(w io.Writer, f api.PlanForecast, items []api.PlanResult) {
 	fmt.Fprintln(w)
 	Fact(w, "moves", Plural(f.Moves, "service")+", "+BytesOf(f.Bytes))
 	Fact(w, "takes", fmt.Sprintf("about %s, set by %s", Roughly(f.Takes), f.Bound))
 	from := "as at its last move"
 	if !f.PauseMeasured {
-		from = fmt.Sprintf("its budget; drover migrate %s --to anywhere --dry-run measures it", f.PauseOf)
+		i := slices.IndexFunc(items, func(item api.PlanResult) bool { return item.Workload == f.PauseOf })
+		from = "its budget"
+		if i >= 0 {
+			from += fmt.Sprintf("; drover migrate %s --to %s --dry-run measures it", f.PauseOf, items[i].To)
+		}
 	}
 	Fact(w, "pause", fmt.Sprintf("the longest is %s, of %s: %s", Span(f.Pause), f.PauseOf, from))
 	if f.Assumed > 0 {
