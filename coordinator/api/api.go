@@ -254,8 +254,10 @@ type DoctorReport struct {
 	Target   string              `json:"target"`
 	Verdict  string              `json:"verdict"` // the worst of the findings
 	Findings []workerapi.Finding `json:"findings"`
-	// Cold says that the findings are those of a cold move.
+	// Cold says that the findings are those of a cold move, for all members of a set.
 	Cold bool `json:"cold,omitempty"`
+	// Restarts names the members of a set that move cold while the others move live.
+	Restarts []string `json:"restarts,omitempty"`
 	// Volumes has, for the workload and each other member of its set, the paths of its named and detected volumes.
 	Volumes map[string][]string `json:"volumes,omitempty"`
 }

@@ -193,7 +193,9 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 	m, spec, inv := d.view.Migration, d.workload.Spec, d.inventory
 	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove
+	var members map[string]migration.Epoch
 	d.log.Read(func(s *record.State) {
+		members = epochsOfMembers(s, m)
 		if past = PastOf(s, m.Workload, m.Source, m.Target); m.Options.IsCold() {
 			past = PastCold(s, m.Workload)
 		}
@@ -209,7 +211,7 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 			inv = &found
 		}
 		told := *inv
-		told.Protected = protected
+		told.Protected, told.Members = protected, members
 		st, err := w.Open(ctx, workerapi.OpenRequest{
 			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: told, Options: m.Options, Past: past,
 			Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},

@@ -26,6 +26,18 @@ func otherMembersOf(s *record.State, m record.Migration) (members Mates) {
 	return members
 }
 
+// epochsOfMembers returns workerapi.Inventory.Members for a migration.
+func epochsOfMembers(s *record.State, m record.Migration) map[string]migration.Epoch {
+	if len(m.With) == 0 {
+		return nil
+	}
+	epochs := map[string]migration.Epoch{}
+	for _, member := range s.Mates(m) {
+		epochs[member.Workload] = member.Epoch
+	}
+	return epochs
+}
+
 // waitForMembers waits until the other members have come as far as this one. until ends the sentence that says so.
 func (v *View) waitForMembers(until string) Action {
 	why := reason.New(reason.WaitsForSet, "%s moves with %s, and waits until all %s", v.Migration.Workload, strings.Join(v.Mates.Awaited, ", "), until)

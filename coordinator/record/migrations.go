@@ -131,6 +131,9 @@ func (t Step) apply(s *State, c meta) error {
 		}
 		moves, workloads = append(moves, m), append(workloads, w)
 	}
+	if slices.Contains(t.Events, migration.EvFreeze) && s.predictsPausesOfSets() {
+		predictOnePause(moves)
+	}
 	for i, m := range moves {
 		s.Migrations[m.ID] = m
 		s.put(workloads[i])

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -133,6 +134,17 @@ func (t Step) ofOtherMembers(s *State, m Migration) (steps []Step, waits bool) {
 		}
 	}
 	return steps, false
+}
+
+// predictOnePause gives the migrations of a set its predicted pause. Each member pauses as long as the slowest.
+func predictOnePause(all []Migration) {
+	var longest time.Duration
+	for _, m := range all {
+		longest = max(longest, m.Predicted)
+	}
+	for i := range all {
+		all[i].Predicted = longest
+	}
 }
 
 // WithSet is the note of a verdict that a migration has got because of another member of its set. Records have it as

@@ -14,7 +14,7 @@ const (
 	NeedsVolume    Code = "needs-volume"     // a container can be adopted only with a --volume
 	NoSuchHost     Code = "no-such-host"     // the cluster has no host of that name
 	PointDamaged   Code = "point-damaged"    // this copy of a restore point is damaged; it is about the damage
-	PortsStay      Code = "ports-stay"       // a container publishes ports, and has no address that moves with them
+	PortsStay      Code = "ports-stay"       // a service has ports on its host, and no address that moves with them
 	Unprepared     Code = "unprepared"       // the host lacks something for which the advice is drover prepare
 	Unrestorable   Code = "unrestorable"     // a point's processes cannot be restored, but its files may do for a start
 	VolumeNotEmpty Code = "volume-not-empty" // the new volume of a pod has somebody else's files

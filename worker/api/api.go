@@ -146,6 +146,9 @@ type OpenRequest struct {
 	Boot string `json:"boot,omitempty"`
 	// With are the migrations of the other members of its set. All are frozen before any is dumped.
 	With []migration.ID `json:"with,omitempty"`
+	// Restarting is set if some members move live and others cold. It has the migrations of the latter, which may include
+	// this one.
+	Restarting []migration.ID `json:"restarting,omitempty"`
 }
 
 // Peer is a worker's name and address.
@@ -374,7 +377,7 @@ type Finding struct {
 	Decision string `json:"decision,omitempty"`
 	// Code is set if a program has to tell this finding from the others of its check.
 	Code errs.Code `json:"code,omitempty"`
-	// Member is set if the first member of a set repeats another member's finding. Detail then begins with that name.
+	// Member is set if a finding of a set is not about the workload that was named. Detail then begins with that name.
 	Member string `json:"member,omitempty"`
 }
 

@@ -19,6 +19,9 @@ const WayCold = "cold"
 // IsCold reports whether these are the options of a cold move.
 func (o MoveOptions) IsCold() bool { return o.Mode == migration.Cold }
 
+// IsLiveBesideCold reports whether these are the options of a live member of a set in which others move cold.
+func (o MoveOptions) IsLiveBesideCold() bool { return o.Rank > 0 && !o.IsCold() }
+
 // LeavesStopped reports whether a tree is to be left stopped on one of the hosts, which only a live move can do.
 func (o MoveOptions) LeavesStopped() bool {
 	return o.FinalState == migration.Stopped || o.SourceFinalState == migration.Stopped
@@ -55,7 +58,7 @@ func (i Inventory) ForCold() Inventory {
 		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
 		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
 		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated, Installed: i.Installed, Packages: i.Packages, Links: i.Links, Access: i.Access,
-		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy},
+		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy}, Members: i.Members,
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
 	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })

@@ -98,6 +98,8 @@ type Inventory struct {
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty"`
+	// Members has the epochs of the other workloads that move with it, by their names. A coordinator sets it.
+	Members map[string]migration.Epoch `json:"members,omitempty"`
 	// Uses names the workloads of its host of which the tree is a client. After names those whose units systemd starts
 	// before the tree's.
 	Uses  []string `json:"uses,omitempty"`
@@ -137,6 +139,14 @@ func (i Inventory) StaysStopped() []int {
 		return i.KeepStopped
 	}
 	return i.StoppedPids
+}
+
+// Replaces reports whether the move replaces a workload that the target lists: an earlier copy of this one, or one of
+// another member that has ended.
+func (i Inventory) Replaces(w workload.Status) bool {
+	epoch, isMember := i.Members[w.Name]
+	hasEnded := w.State == workload.Exited || w.State == workload.Lost
+	return w.Name == i.Workload || isMember && hasEnded && w.Epoch <= epoch
 }
 
 // Memory returns the tree's memory size.

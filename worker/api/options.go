@@ -40,8 +40,8 @@ type MoveOptions struct {
 	// Clients says what becomes of a workload that would leave its clients behind. With "", the cluster's rule for
 	// unmanaged services decides.
 	Clients string `json:"clients,omitempty"`
-	// Rank orders the members of a set in a cold move: a member starts after those of a lower rank, and stops before them.
-	// A coordinator sets it, from 1 up to the size of the set. It is 0 in all other moves.
+	// Rank orders the members of a set of which some move cold: a member starts after those of a lower rank, and stops
+	// before them. A coordinator sets it, from 1 up to the size of the set. It is 0 in all other moves.
 	Rank int `json:"rank,omitempty"`
 }
 

@@ -10,3 +10,6 @@ type PauseStep struct {
 	// Concurrent is true if the step ran during the step "dump", whose time includes it.
 	Concurrent bool `json:"concurrent,omitempty"`
 }
+
+// OtherMembers is the name of the PauseStep in which a member of a set waits for the others.
+const OtherMembers = "other members"

@@ -37,6 +37,7 @@ func (p workerClient) understood(ctx context.Context, inv workerapi.Inventory) (
 func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.UnitOutline = workerapi.UnitOutline{}
 	inv.Packages = nil
+	inv.Members = nil
 	inv.Access = workerapi.VolumeAccess{}
 	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
 	inv.ColdFindings = workerapi.FindingsForPrevious(inv.ColdFindings)

@@ -17,5 +17,5 @@ func TestEachFieldThatAHostOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 			return v
 		}
 		return v
-	}, "Spec.accepted", "Inventory.links_to_volumes")
+	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting")
 }

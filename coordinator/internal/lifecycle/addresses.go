@@ -23,20 +23,22 @@ func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error)
 	if !free {
 		return nil, errs.New(errs.Conflict, "address %s is just being given to another service", address.Addr()).WithNext("choose an address that is free")
 	}
-	if err := l.mayHave(spec, address.Addr()); err != nil {
+	if err := l.mayHave(spec); err != nil {
 		release()
 		return nil, err
 	}
 	return release, nil
 }
 
-func (l *Lifecycle) mayHave(spec workload.Spec, addr netip.Addr) (err error) {
+// mayHave fails if a spec's address, network or published ports are not to be had.
+func (l *Lifecycle) mayHave(spec workload.Spec) (err error) {
+	own, _ := netip.ParsePrefix(spec.Address) // it may have none
 	l.node.Read(func(s *record.State) {
 		if err = s.MayRoute(spec); err != nil {
 			return
 		}
 		for _, w := range s.Workloads {
-			if p, wrong := netip.ParsePrefix(w.Spec.Address); wrong == nil && p.Addr() == addr && w.Name != spec.Name && (!w.Ended() || w.End != nil && w.End.Armed) {
+			if p, wrong := netip.ParsePrefix(w.Spec.Address); wrong == nil && p.Addr() == own.Addr() && w.Name != spec.Name && (!w.Ended() || w.End != nil && w.End.Armed) {
 				err = workload.AddressTaken(spec, "service "+w.Name)
 			}
 		}
@@ -78,7 +80,7 @@ func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error)
 		return nil, errs.New(errs.Refused, "network %s has no free address in %s", n.Name, n.Range).
 			WithNext("a service keeps its address until it is removed; drover list lists them")
 	}
-	if err := l.mayHave(spec.At(chosen), chosen); err != nil {
+	if err := l.mayHave(spec.At(chosen)); err != nil {
 		release()
 		return nil, err
 	}

@@ -171,7 +171,7 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 		return out, err
 	}
 	out.Changed, out.Restarted = !next.Equal(w.Spec), restart && !w.Ended()
-	if l.node.Read(func(s *record.State) { err = s.MayRoute(next) }); err != nil { // also for a dry run
+	if err := l.mayHave(next); err != nil { // also for a dry run
 		return out, err
 	}
 	if err := l.mayAccept(next); err != nil {

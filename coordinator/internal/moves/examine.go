@@ -22,13 +22,14 @@ import (
 type Examination struct {
 	target        string
 	Inventory     workerapi.Inventory
-	Findings      []workerapi.Finding // of both hosts
+	Findings      []workerapi.Finding // of both hosts, and of all members of a set
 	targetChecked bool                // the target has added its findings
 	sourceBoot    string
 	targetBoot    string
-	resets        bool             // the move may reset them
-	otherMembers  []examinedMember // the other members of its set
-	ranks         map[string]int   // see set.ranks
+	resets        bool                // the move may reset them
+	otherMembers  []examinedMember    // the other members of its set
+	ownFindings   []workerapi.Finding // in a set: see OwnFindings
+	ranks         map[string]int      // see set.ranks
 }
 
 // Examine has the source inspect the tree and the target check it, and all that have to move with it. For "anywhere" it
@@ -189,7 +190,7 @@ func (e Examination) Unfinished() bool {
 // notable returns the findings worth keeping: all but plain GO.
 func (e Examination) notable() (out []workerapi.Finding) {
 	for _, f := range e.Findings {
-		if f.Verdict != workerapi.Go || f.Grade != "" {
+		if isNotable(f) {
 			out = append(out, f)
 		}
 	}

@@ -138,37 +138,41 @@ func (mv *Moves) inspectAll(ctx context.Context, members []member) error {
 	return inspections.Wait()
 }
 
-// checkSet has a target check all members. The result is the first one's, with the findings of all.
+// checkSet has a target check all members. The result is the first one's, with the findings of the whole set.
 func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, error) {
-	all := make([]Examination, len(s.members))
-	var inspections errgroup.Group
+	all := make([]examinedMember, len(s.members))
+	var checks errgroup.Group
 	for i, m := range s.members {
-		m.inv.Findings, m.inv.SetAddresses = s.weigh(s.forClients(m)), s.addressesBeside(m.Name)
-		inspections.Go(func() (err error) {
-			if all[i], err = mv.CheckTarget(ctx, m.Workload, to, m.inv); err == nil && s.resets {
-				all[i].acceptResets()
-			}
+		checks.Go(func() (err error) {
+			all[i].Workload = m.Workload
+			all[i].exam, err = mv.checkMember(ctx, s, m, to)
 			return err
 		})
 	}
-	if err := inspections.Wait(); err != nil || len(all) == 1 {
-		all[0].targetChecked = all[0].targetChecked && err == nil
-		return all[0], err
+	err := checks.Wait()
+	exam := all[0].exam
+	if err != nil {
+		exam.targetChecked = false
+		return exam, err
 	}
-	exam := all[0]
-	exam.ranks = s.ranks
-	exam.Findings = slices.Concat(mv.checkTogether(s, to), exam.Findings)
-	for i, m := range s.members[1:] {
-		exam.otherMembers = append(exam.otherMembers, examinedMember{m.Workload, all[i+1]})
-		for _, f := range all[i+1].Findings {
-			if f.Verdict != workerapi.Go || f.Grade != "" {
-				f.Member = m.Name
-				f.Detail = m.Name + ": " + f.Detail
-				exam.Findings = append(exam.Findings, f)
-			}
-		}
+	if len(all) == 1 {
+		return exam, nil
 	}
+	all[0].exam.Findings = slices.Concat(mv.checkTogether(s, to), exam.Findings)
+	exam.ranks, exam.otherMembers = s.ranks, all[1:]
+	exam.ownFindings, exam.Findings = all[0].exam.Findings, findingsOfSet(all)
 	return exam, nil
+}
+
+// checkMember has a target check one member of a set.
+func (mv *Moves) checkMember(ctx context.Context, s *set, m member, to string) (Examination, error) {
+	m.inv.Findings = s.weigh(s.forClients(m))
+	m.inv.SetAddresses, m.inv.Members = s.addressesBeside(m.Name), s.epochsBeside(m.Name)
+	exam, err := mv.CheckTarget(ctx, m.Workload, to, m.inv)
+	if err == nil && s.resets {
+		exam.acceptResets()
+	}
+	return exam, err
 }
 
 // examinedMember is another member of an examined workload's set.
@@ -196,7 +200,10 @@ func (e Examination) Inventories() map[string]workerapi.Inventory {
 
 // OwnFindings returns the findings without those about the other members.
 func (e Examination) OwnFindings() []workerapi.Finding {
-	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool { return f.Member != "" })
+	if len(e.otherMembers) == 0 {
+		return e.Findings
+	}
+	return e.ownFindings
 }
 
 // weigh returns a member's findings, after clearing the objections and warnings that no longer apply because the other
@@ -224,14 +231,34 @@ func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 // addressesBeside returns the addresses that other members bring into the target's own network.
 func (s *set) addressesBeside(name string) (all []string) {
 	for _, m := range s.members {
-		if prefix, err := netip.ParsePrefix(m.Spec.Address); err == nil && m.Name != name && (!m.inv.OwnNetNS || m.Spec.IsContainer()) {
-			all = append(all, prefix.Addr().String())
+		if addr, has := m.addressOnHost(); has && m.Name != name {
+			all = append(all, addr.String())
 		}
 		for _, gateway := range m.inv.Container.HostAddresses() {
 			all = append(all, gateway.String())
 		}
 	}
 	return all
+}
+
+// addressOnHost returns the member's address, if that is in its host's own network.
+func (m member) addressOnHost() (addr netip.Addr, has bool) {
+	prefix, err := netip.ParsePrefix(m.Spec.Address)
+	return prefix.Addr(), err == nil && (!m.inv.OwnNetNS || m.Spec.IsContainer())
+}
+
+// epochsBeside returns workerapi.Inventory.Members for the named member.
+func (s *set) epochsBeside(name string) map[string]migration.Epoch {
+	if len(s.members) == 1 {
+		return nil
+	}
+	epochs := map[string]migration.Epoch{}
+	for _, m := range s.members {
+		if m.Name != name {
+			epochs[m.Name] = m.Epoch
+		}
+	}
+	return epochs
 }
 
 // checkTogether says whether the members can move together at all.

@@ -306,3 +306,34 @@ func TestTheFormerHostOfASetWithAVolumeInCommonKeepsItsPoints(t *testing.T) {
 		powerOn(t, from) // it still lists both members, with their volume
 	}
 }
+
+func TestASetWithAVolumeInCommonReturnsAfterAFailover(t *testing.T) {
+	s := newCluster(t)
+	members := []string{"one", "two"}
+	for _, name := range members {
+		s.Do(t, "run", name, "--host", "alpha", "--volume", "/srv/both:/srv/both", "--", "sleep", "100000")
+	}
+	s.Do(t, "label", "service", "one", "two", api.SetLabel+"=both")
+	for _, mode := range []string{"live", "cold"} {
+		s.Do(t, "protect", "both", "--every", "1h", "--to", "beta")
+		for _, name := range members {
+			newestPoint(t, s, name)
+		}
+		on(t, s.Alpha, "echo unsaved in "+mode+" > /srv/both/late; sync")
+		powerOff(t, s.Alpha)
+		s.Do(t, "recover", "one", "--off", "alpha", "--reason", "a test has switched it off")
+		s.Do(t, "unprotect", "set/both")
+		on(t, s.Beta, "echo "+mode+" > /srv/both/file")
+		powerOn(t, s.Alpha)
+		s.AwaitUp(t, "alpha")
+		if mode == "live" {
+			s.Do(t, "run", "stranger", "--host", "alpha", "--volume", "/srv/both:/srv/both", "--", "sleep", "100000")
+			s.Do(t, "stop", "stranger")
+			s.Refuses(t, errs.Refused, []string{"one, two: the directory of volume /srv/both also has a volume of service stranger"}, "migrate", "both", "--to", "alpha")
+			s.Do(t, "rm", "stranger")
+		}
+		s.Move(t, "both", "alpha", "--mode", mode)
+		awaitSettled(t, s, "two")
+		on(t, s.Alpha, "grep "+mode+" /srv/both/file && ! grep 'in "+mode+"' /srv/both/late && grep -r 'unsaved in "+mode+"' /srv")
+	}
+}

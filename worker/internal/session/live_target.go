@@ -188,10 +188,16 @@ func (l *liveTarget) letRun(ctx context.Context) error {
 		return errs.Wrap(err, "release the service")
 	}
 	l.t.decided()
-	l.set.awaitPublishers(ctx)
 	l.cache.settle(false)
-	l.t.noteRelease()
+	l.letClientsIn(ctx)
 	return nil
+}
+
+// letClientsIn ends the pause of a tree that runs. Its address is published next.
+func (l *liveTarget) letClientsIn(ctx context.Context) {
+	l.t.reachable.pass()
+	l.t.awaitSharers(ctx)
+	l.t.noteRelease()
 }
 
 // refuse asks the engine to kill the held copy.

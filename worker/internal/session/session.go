@@ -50,6 +50,8 @@ type session struct {
 	started      atomic.Int32       // how far the start on a cold target has come, for the other members; see startProbed
 	unchanged    atomic.Bool        // a target's tree has not changed its files, and never will
 	parted       atomic.Bool        // a cold target no longer shares its verdict with the other members
+	reachable    milestone          // only the fence of an address still keeps clients from a target's tree
+	waited       atomic.Int64       // how long it has waited for the other members in the pause, in nanoseconds
 
 	mu          sync.Mutex // guards what follows
 	history     history
@@ -66,6 +68,7 @@ func newSession(r *Registry, req workerapi.OpenRequest) *session {
 		log:    r.cfg.Log.With("migration", req.Migration, "workload", req.Spec.Name, "role", req.Role),
 		opened: make(chan struct{}), worked: make(chan struct{}), acting: make(chan struct{}, 1),
 		stop:        func() {},
+		reachable:   milestone{passed: make(chan struct{})},
 		lastContact: time.Now(),
 		history:     newHistory(r.cfg.Host, rules.New(req)),
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"strings"
+	"sync"
 	"time"
 
 	"drover/internal/errs"
@@ -33,6 +34,29 @@ const (
 
 // A session waits at most membersTimeout for the other sessions of its set to be opened, and polls every membersPoll.
 const membersTimeout, membersPoll = time.Minute, 5 * time.Millisecond
+
+// milestone is something that a session passes once, and that other members of its set wait for.
+type milestone struct {
+	passed chan struct{}
+	once   sync.Once
+}
+
+func (m *milestone) pass() { m.once.Do(func() { close(m.passed) }) }
+
+// timeWait counts the time until done is called as a wait for the other members.
+func (s *session) timeWait() (done func()) {
+	begun := time.Now()
+	return func() { s.waited.Add(int64(time.Since(begun))) }
+}
+
+// pauseSteps returns what this host has done in the pause.
+func (s *session) pauseSteps() []workerapi.PauseStep {
+	steps := s.trace.Pause()
+	if waited := time.Duration(s.waited.Load()); waited > 0 && len(s.req.With) > 0 && len(steps) > 0 {
+		steps = append(steps, workerapi.PauseStep{Name: workerapi.OtherMembers, Took: waited})
+	}
+	return steps
+}
 
 // commonVolumes returns the volumes that the tree shares with other members of its set, or nil.
 func (s *session) commonVolumes(ctx context.Context) (*volumes.Common, error) {

@@ -71,24 +71,26 @@ func (set *sourceSet) bridged() (b inflight.Bridged) {
 	return b
 }
 
-// publishersWithin is how long an address stays fenced for other members that publish ports at it.
-const publishersWithin = 200 * time.Millisecond
+// sharersWithin is how long an address stays fenced for other members that have ports at it.
+const sharersWithin = 200 * time.Millisecond
 
-// awaitPublishers delays the opening of the tree's address until the containers of its set run that have ports there.
-// Their locked networks would drop the packets that have waited.
-func (set *targetSet) awaitPublishers(ctx context.Context) {
-	if set.t.req.Spec.Address == "" || !set.t.req.Spec.IsContainer() {
+// awaitSharers delays the opening of an address in the host's network until the other members with ports there take
+// packets. They would drop those that have waited.
+func (t *target) awaitSharers(ctx context.Context) {
+	if t.req.Spec.Address == "" || t.req.Spec.HasOwnNetwork() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishersWithin)
+	defer t.timeWait()()
+	ctx, cancel := context.WithTimeout(ctx, sharersWithin)
 	defer cancel()
-	for _, id := range set.t.req.With {
-		other, err := set.t.host.find(id)
-		if err != nil || other.asTarget == nil || other.req.Spec.Address != "" {
+	for _, id := range t.req.With {
+		other, err := t.host.find(id)
+		if err != nil || other.req.Spec.Address != "" {
 			continue
 		}
-		if c := other.req.Inventory.Container; c != nil && (len(c.Ports) > 0 || c.NetworkOf != "") {
-			_ = wait.On(ctx, other.asTarget.settled) // clients repeat what is dropped
+		inv := other.req.Inventory
+		if len(inv.Listeners) > 0 || inv.Container != nil && (len(inv.Container.Ports) > 0 || inv.Container.NetworkOf != "") {
+			_ = wait.On(ctx, other.reachable.passed) // clients repeat what is dropped
 		}
 	}
 }

@@ -114,5 +114,6 @@ func (set *sourceSet) waitDumped(ctx context.Context) error {
 		return nil
 	}
 	defer set.awaitVerdict(ctx)
+	defer set.s.timeWait()()
 	return set.wait(ctx, allDumped)
 }

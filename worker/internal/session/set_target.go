@@ -29,7 +29,10 @@ type targetSet struct {
 func (set *targetSet) join(ctx context.Context) (held, unlock func(), err error) {
 	member := set.t.host.sets.Join(set.t.req.Migration, set.t.req.With)
 	set.member = member
-	held = func() { _ = member.Wait(ctx, allHeld) } // if another has failed, the verdict is ABORT
+	held = func() {
+		defer set.t.timeWait()()
+		_ = member.Wait(ctx, allHeld) // if another has failed, the verdict is ABORT
+	}
 	ports := tcpPorts(set.t.req.Inventory)
 	if member == nil || len(ports) == 0 {
 		return held, member.Leave, nil
@@ -52,6 +55,7 @@ func (set *targetSet) join(ctx context.Context) (held, unlock func(), err error)
 // namespace gets its thread ids by setting the host's last pid, and a thread that another restore starts just then would
 // take one of them.
 func (set *targetSet) takeTurn() (done func()) {
+	defer set.t.timeWait()()
 	turns := &set.t.host.setRestores
 	switch {
 	case len(set.t.req.With) == 0:
@@ -86,6 +90,7 @@ func (set *targetSet) waitStaged(ctx context.Context) (release func(), err error
 	if set.member == nil {
 		return release, nil
 	}
+	defer set.t.timeWait()()
 	images := set.t.reservation.Images()
 	own, err := pairs.Load(images)
 	if err != nil {

@@ -289,7 +289,7 @@ func (s *source) liftLimit() {
 }
 
 func (s *source) refreshLocked(st *workerapi.SessionState) {
-	st.Pause = s.trace.Pause()
+	st.Pause = s.pauseSteps()
 	switch {
 	case st.FrozenAt.IsZero():
 		st.FrozenFor = 0

@@ -171,7 +171,7 @@ func (t *target) discard(ctx context.Context, refusal error) error {
 }
 
 func (t *target) refreshLocked(st *workerapi.SessionState) {
-	st.Pause = t.trace.Pause()
+	st.Pause = t.pauseSteps()
 	st.FrozenFor, st.ReleasedAt = t.blackout, t.freed
 	st.Filling = t.strategy.incompleteLocked()
 }

@@ -37,5 +37,5 @@ func (x Restoration) checkPaths(ctx context.Context, r records.Record) ([]worker
 	if err := resources.CheckAccess(r.Spec, x.Manifest.Access, x.Set.Awaits); err != nil {
 		return nil, err
 	}
-	return resources.LinksOn(x.Host).Check(ctx, r.Spec, x.Manifest.Links)
+	return resources.LinksOn(x.Host).Check(ctx, r.Spec, x.Manifest.Links, x.Set.Names()...)
 }

@@ -14,8 +14,11 @@ func pauseRows(m api.Migration) (rows [][]string) {
 		}
 		for _, s := range steps {
 			note := ""
-			if s.Concurrent {
+			switch {
+			case s.Concurrent:
 				note = "during the dump"
+			case s.Name == workerapi.OtherMembers:
+				note = "waiting for the rest of its set"
 			}
 			rows = append(rows, []string{s.Name, host, Span(s.Took), note})
 		}

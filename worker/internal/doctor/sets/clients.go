@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -51,20 +52,41 @@ func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, ne
 	if len(local) > 0 {
 		f.Warn(workerapi.CheckClients, "if services use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", withClients(local, visits))
 	}
+	visits = slices.DeleteFunc(visits, func(v visit) bool { return !slices.Contains(ofHost, int(v.at.Port())) })
 	switch {
 	case len(ofHost) == 0:
 	case spec.Address != "" || spec.Network != "":
-		visits = slices.DeleteFunc(visits, func(v visit) bool { return !slices.Contains(ofHost, int(v.at.Port())) })
 		checkVisits(f, spec, withoutTies(visits, spec.Name, here))
 	default:
-		by := "address"
-		if slices.ContainsFunc(ofHost, func(port int) bool { return !slices.Contains(tied, port) }) {
-			by += " or loopback"
-		}
-		f.Warn(workerapi.CheckClients, "for an address of its own, "+spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
-			"no address moves with it: clients that use this host's %s lose its port %s", by, withClients(ofHost, visits))
-		f.List[len(f.List)-1].Strands = true
+		checkWithoutAddress(f, spec, ofHost, tied, visits, here)
 	}
+}
+
+// checkWithoutAddress warns of the ports of a workload that has no address. The address of another member of its set may
+// serve them, which only a coordinator knows. The finding has errs.PortsStay unless a client uses the host's own address.
+func checkWithoutAddress(f *base.Findings, spec workload.Spec, ports, tied []int, visits []visit, here []peers.Workload) {
+	advice := "for an address of its own, " + spec.UpdateWith("--address ADDRESS/PREFIX") + ", and let its clients use that"
+	lost := slices.DeleteFunc(withoutTies(slices.Clone(visits), spec.Name, here), func(v visit) bool { return v.at.Addr().IsLoopback() })
+	otherHasAddress := slices.ContainsFunc(here, func(w peers.Workload) bool { return w.Address.IsValid() })
+	if len(lost) > 0 && otherHasAddress {
+		warnOfHostAddress(f, advice, lost)
+		return
+	}
+	by := "address"
+	if slices.ContainsFunc(ports, func(port int) bool { return !slices.Contains(tied, port) }) {
+		by += " or loopback"
+	}
+	f.Warn(workerapi.CheckClients, advice, "no address moves with it: clients that use this host's %s lose its port %s", by, withClients(ports, visits))
+	finding := &f.List[len(f.List)-1]
+	finding.Strands = true
+	if len(lost) == 0 {
+		finding.Code = errs.PortsStay
+	}
+}
+
+func warnOfHostAddress(f *base.Findings, advice string, lost []visit) {
+	f.Warn(workerapi.CheckClients, advice, "clients use this host's address, which stays behind: they lose its port %s", withClients(portsOf(lost), lost))
+	f.List[len(f.List)-1].Strands = true
 }
 
 // checkVisits reports the clients that use the host's address, although the workload has one of its own.
@@ -86,8 +108,7 @@ func checkVisits(f *base.Findings, spec workload.Spec, all []visit) {
 		}
 	}
 	if len(lost) > 0 {
-		f.Warn(workerapi.CheckClients, adviceFor(spec, lost), "clients use this host's address, which stays behind: they lose its port %s", withClients(portsOf(lost), lost))
-		f.List[len(f.List)-1].Strands = true
+		warnOfHostAddress(f, adviceFor(spec, lost), lost)
 	}
 	published = slices.DeleteFunc(published, func(v visit) bool { return throughOthers[v.at.Port()] })
 	if len(published) > 0 { // the coordinator knows whether the host is being drained

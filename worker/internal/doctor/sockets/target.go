@@ -37,7 +37,7 @@ func (dst *Target) CheckPaths(f *base.Findings) {
 }
 
 // inspectUnixSockets finds local programs that listen at the tree's socket paths, which a restore would take from them.
-// It ignores leftovers of the same workload.
+// It ignores the leftover copies that the move replaces.
 func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.Status) {
 	if len(inv.Sockets) == 0 || !inv.Spec.SeesMounts() {
 		return
@@ -46,13 +46,13 @@ func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.S
 	if err != nil {
 		return
 	}
-	var left map[string]bool // the sockets of a leftover workload with the same name
+	var left map[string]bool // the sockets of those copies
 	for _, s := range bound {
 		if !slices.Contains(inv.Sockets, s.Name) || slices.Contains(dst.TakenPaths, s.Name) {
 			continue
 		}
 		if left == nil {
-			left = socketsOf(inv.Workload, here)
+			left = replacedSockets(inv, here)
 		}
 		if s.Listening && !left[base.SocketName(s.Inode)] {
 			dst.TakenPaths = append(dst.TakenPaths, s.Name)
@@ -60,11 +60,11 @@ func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.S
 	}
 }
 
-// socketsOf lists the sockets that a workload of this host has.
-func socketsOf(name string, here []workload.Status) map[string]bool {
+// replacedSockets lists the sockets of the leftover copies that a move replaces.
+func replacedSockets(inv workerapi.Inventory, here []workload.Status) map[string]bool {
 	all := map[string]bool{}
 	for _, w := range here {
-		if w.Name != name || w.Cgroup == "" {
+		if !inv.Replaces(w) || w.Cgroup == "" {
 			continue
 		}
 		pids, _ := cgroup.Group(w.Cgroup).Pids()

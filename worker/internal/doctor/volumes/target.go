@@ -32,18 +32,19 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	checkFoundHere(f, inv, dst.found)
 }
 
-// InspectTarget examines the directories that the workload's volumes would take on this host. It ignores the processes
-// of a leftover workload with the same name, which the move replaces. here lists this host's workloads.
+// InspectTarget examines the directories that the workload's volumes would take on this host. It ignores the leftover
+// copies that the move replaces, with their processes. here lists this host's workloads.
 func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload.Status) (dst Target, err error) {
 	replaced := map[int]bool{os.Getpid(): true} // the worker may be measuring the directory for another check
 	for _, w := range here {
-		if w.Name == inv.Workload && w.Cgroup != "" {
+		if inv.Replaces(w) && w.Cgroup != "" {
 			members, _ := cgroup.Group(w.Cgroup).Pids()
 			for _, pid := range members {
 				replaced[pid] = true
 			}
 		}
 	}
+	here = slices.DeleteFunc(slices.Clone(here), inv.Replaces)
 	if dst.volumes, err = inspectVolumes(ctx, inv.Spec, here, func(pid int) bool { return replaced[pid] }); err != nil {
 		return dst, err
 	}

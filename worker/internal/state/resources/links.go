@@ -56,8 +56,8 @@ func (ls Links) saveLocked(all []volumes.Link) error {
 }
 
 // Check refuses links of a workload that cannot be made on this host, or whose places others use. It returns those
-// that are to be made.
-func (ls Links) Check(ctx context.Context, s workload.Spec, all []workerapi.VolumeLink) (lacking []workerapi.VolumeLink, _ error) {
+// that are to be made. members names the workloads whose copies here are replaced too.
+func (ls Links) Check(ctx context.Context, s workload.Spec, all []workerapi.VolumeLink, members ...string) (lacking []workerapi.VolumeLink, _ error) {
 	for _, l := range links.Lacking(all, s) {
 		at := osfile.Follow(l.Path)
 		if ls.arrivesWithOther(s.Name, l.Path) {
@@ -70,7 +70,7 @@ func (ls Links) Check(ctx context.Context, s workload.Spec, all []workerapi.Volu
 			return nil, errs.New(errs.Refused, "the service reaches %s by the path %s, where this host has drover's own files", l.To, l.Path).
 				WithNext("choose another host")
 		}
-		if other := ls.host.UserOf(s.Name, l.Path); other != "" {
+		if other := UserOutside(ls.host, s.Name, l.Path, members); other != "" {
 			return nil, errs.New(errs.Conflict, "the service reaches %s by the path %s, where service %s has a volume on this host", l.To, l.Path, other).
 				WithNext("choose another host, or move %s away", other)
 		}

@@ -50,6 +50,8 @@ type Mover struct {
 	// Leased reports whether this host enforces a failover lease of the workload.
 	Leased func(name string) bool
 
+	forgetting sync.Mutex // is held while the ended copies of a set are removed
+
 	mu       sync.Mutex                    // guards outgoing, and the programs and root of its values
 	outgoing map[*registry.Entry]*outgoing // for each workload whose files a migration has asked for
 }

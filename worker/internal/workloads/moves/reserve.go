@@ -48,11 +48,14 @@ type reservation struct {
 	datagrams queue.Datagrams // set by ExpectDatagrams
 }
 
-// Reserve implements tree.Host. It first removes an exited workload of the same name.
+// Reserve implements tree.Host. It first removes the ended copies of the workload, and of the other members of its set.
 func (mv *Mover) Reserve(
 	ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
 ) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
+		return nil, err
+	}
+	if err := mv.forgetEndedMembers(ctx, inv); err != nil {
 		return nil, err
 	}
 	e := mv.Registry.Entry(inv.Spec.Name)
@@ -81,12 +84,7 @@ func (mv *Mover) Reserve(
 		return nil, errs.New(errs.Conflict, "service %s has a copy on this host, %s", e.Name, old.State).
 			WithNext("remove it with `drover rm --force %s`", e.Name)
 	case old.State != records.Gone:
-		// even after a rollback it must not start on these old files
-		if err := mv.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil {
-			return nil, err
-		}
-		old.Stopping = records.Relinquished // also if it was stopped before: this removes its shared memory
-		if err := mv.Follower.ForgetSuperseded(ctx, e, old); err != nil {
+		if err := mv.forgetEndedLocked(ctx, e); err != nil {
 			return nil, err
 		}
 		old = e.Record()
