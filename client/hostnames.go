@@ -196,6 +196,26 @@ func (n hostNames) CutPassing(ctx context.Context, host string) ([]routes.Transi
 	return n.Calls.CutPassing(ctx, n.host(ctx, host))
 }
 
+func (n hostNames) Submit(ctx context.Context, req api.OperationRequest) (api.Operation, error) {
+	hosts := []*string{&req.Drill.Host, &req.Drill.To, &req.Recover.To, &req.Recover.Off}
+	if req.Verb == api.VerbPrepare {
+		hosts = append(hosts, &req.Target)
+	}
+	if req.Site != nil {
+		req.Site = new(*req.Site)
+		hosts = append(hosts, &req.Site.To)
+	}
+	req.Adopt.Services = slices.Clone(req.Adopt.Services)
+	for i := range req.Adopt.Services {
+		hosts = append(hosts, &req.Adopt.Services[i].Host)
+	}
+	for _, host := range hosts {
+		*host = n.host(ctx, *host)
+	}
+	req.Protect.Settings.To = n.each(ctx, req.Protect.Settings.To)
+	return n.Calls.Submit(ctx, req)
+}
+
 // each applies host to a list.
 func (n hostNames) each(ctx context.Context, texts []string) (names []string) {
 	for _, text := range texts {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -44,6 +45,20 @@ func (c *Client) WatchMaintenance(ctx context.Context, name string, f func(api.M
 	return Watch(ctx, c, func(from api.Coordinator, f func(api.Maintenance) error) error {
 		return from.WatchMaintenance(ctx, name, f)
 	}, func(m api.Maintenance) bool { return !m.Ended.IsZero() }, f)
+}
+
+// WatchOperation works like WatchMigration, for an operation. f gets each report once.
+func (c *Client) WatchOperation(ctx context.Context, id string, f func(api.Operation) error) error {
+	var seen uint64
+	return Watch(ctx, c, func(from api.Coordinator, f func(api.Operation) error) error {
+		return from.WatchOperation(ctx, id, f)
+	}, api.Operation.HasEnded, func(o api.Operation) error {
+		o.Reports = slices.DeleteFunc(slices.Clone(o.Reports), func(r api.Report) bool { return r.Number <= seen })
+		if n := len(o.Reports); n > 0 {
+			seen = o.Reports[n-1].Number
+		}
+		return f(o)
+	})
 }
 
 // Watch calls f with the values of a stream, until the stream ends with a value that last accepts, f fails or ctx is

@@ -23,9 +23,9 @@ import (
 	"drover/coordinator/internal/projects"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
-	"drover/coordinator/internal/site"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/internal/takeover"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/wait"
 )
@@ -44,13 +44,13 @@ type lead struct {
 	projects     *projects.Projects
 	archive      *archive.Archive
 	recovery     *recovery.Recovery
-	sites        *site.Sites
 	drills       *drills.Drills
 	plans        *plans.Plans
 	maintenances *maintenances.Maintenances
 	takeover     *takeover.Takeover
 	backups      *backups.Backups
 	health       *health.Health
+	operations   *operation.Runner
 }
 
 // newLead returns the parts for a term that ends with ctx.
@@ -72,7 +72,6 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.archive = archive.New(n, l.fleet, l.protection)
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
 	l.recovery.Archive = l.archive
-	l.sites = site.New(ctx, siteCalls{c})
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
@@ -83,6 +82,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
 	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
+	l.operations = operation.New(ctx, c.API(), operationsLeader{n, l})
 	return l
 }
 
@@ -162,7 +162,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.node.Log.Info("leading", "term", c.node.Term())
 	leadMembers := func(ctx context.Context) { c.members.Lead(ctx, l.fleet.LastFacts) }
 	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
+		l.protection.KeepVerified, l.operations.Serve, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

@@ -87,6 +87,9 @@ type Workload struct {
 	// Reasons say what the workload waits for, or what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
 	Group   string          `json:"group,omitempty"`
+	// Rank is its place in the order of its set: a member needs only those of a lower rank, or of the same in a circle. It
+	// is 0 if nothing is known of that.
+	Rank int `json:"rank,omitempty"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.
 	Drained []string `json:"drained,omitempty"`
 	// Restarts counts the times that a new tree has followed an ended one. Status.Last says how the last one ended.
@@ -154,6 +157,7 @@ type RunRequest struct {
 	// Labels are set on the new workload.
 	Labels labels.Set `json:"labels,omitempty"`
 	Group  string     `json:"group,omitempty"`
+	Rank   int        `json:"rank,omitempty"` // see Workload.Rank
 	// Fresh starts the workload even if a lost or removed workload with the same name has restore points, or files on
 	// another host.
 	Fresh bool `json:"fresh,omitempty"`

@@ -24,6 +24,7 @@ import (
 type Calls interface {
 	rpc.Sealed
 	Maintainer
+	Operating
 	Services
 	Watcher
 
@@ -239,8 +240,7 @@ type Calls interface {
 	// Calls for recovering a whole site.
 
 	// RecoverSite begins a recovery, unless one with an equal request (ignoring Reason) is under way. It calls f with the
-	// results so far and with each change, until the recovery ends. The recovery continues if the caller disconnects. It
-	// stops if the leader changes, and repeating the call resumes it.
+	// results so far and with each change, until the recovery ends. That is an operation; see Operating.
 	RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error
 	// StopSite ends the recovery with that request, if there is one. What it has recovered keeps running.
 	StopSite(ctx context.Context, req SiteRequest) error

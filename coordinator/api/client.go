@@ -434,3 +434,23 @@ func (c client) StopSite(ctx context.Context, req SiteRequest) error {
 func (c client) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
 	return callExec(ctx, c.http, name, req)
 }
+
+func (c client) Submit(ctx context.Context, req OperationRequest) (Operation, error) {
+	return callSubmit(ctx, c.http, req)
+}
+
+func (c client) Operations(ctx context.Context) ([]Operation, error) {
+	return callOperations(ctx, c.http)
+}
+
+func (c client) Operation(ctx context.Context, id string) (Operation, error) {
+	return callOperation(ctx, c.http, id)
+}
+
+func (c client) WatchOperation(ctx context.Context, id string, f func(Operation) error) error {
+	return callWatchOperation(ctx, c.http, id, f)
+}
+
+func (c client) CancelOperation(ctx context.Context, id string) (Operation, error) {
+	return callCancelOperation(ctx, c.http, id)
+}

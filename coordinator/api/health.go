@@ -33,7 +33,7 @@ const (
 	KindPlan        Kind = "plan"
 	KindMaintenance Kind = "maintenance"
 	KindGroup       Kind = "group"
-	KindSet         Kind = "set" // only in overviews
+	KindSet         Kind = "set" // only in overviews and operations
 )
 
 // Word returns what texts for people call the kind.

@@ -17,7 +17,9 @@ const (
 	MinEvery  = time.Second
 	MaxEvery  = 24 * time.Hour
 	MaxCopies = 3
-	MaxWith   = 15
+	MaxWith   = MaxSet - 1
+	// PreviousMaxWith holds while the cluster's level is protocol.Previous.
+	PreviousMaxWith = 15
 )
 
 // Protection sets how often restore points are taken and where they are stored.
@@ -107,6 +109,17 @@ func (p Protection) Same(q Protection) bool {
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
 		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.OrFilesOnly == q.OrFilesOnly && p.Probing.Same(q.Probing)
 }
+
+// HasPoint reports whether a workload has a restore point from its present host, and all that its protection promises.
+func (w Workload) HasPoint() bool {
+	p := w.Status.Points
+	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&
+		(p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
+		(w.Lease == nil || w.Lease.Confirmed)
+}
+
+// AwaitsOffsite reports whether a workload is to have off-site points, and has none yet.
+func (w Workload) AwaitsOffsite() bool { return w.Offsite != nil && w.Offsite.Newest.IsZero() }
 
 // NewestPoint is a workload's newest restore point, according to the hosts' last reports.
 type NewestPoint struct {

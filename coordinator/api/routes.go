@@ -165,6 +165,12 @@ var (
 	callMute       = call.Body(row("POST /v1/mutes", NeedMover), Calls.Mute)
 	callDrain      = call.Body(row("POST /v1/drains", NeedMover), Calls.Drain)
 
+	callSubmit          = call.Body(row("POST /v1/operations", NeedOperator), Calls.Submit)
+	callOperations      = call.List(row("GET /v1/operations", NeedMember), Calls.Operations)
+	callOperation       = call.Name(row("GET /v1/operations/{name}", NeedOperator), Calls.Operation)
+	callWatchOperation  = call.NameStream(row("GET /v1/operations/{name}/events", NeedOperator), Calls.WatchOperation)
+	callCancelOperation = call.Name(row("POST /v1/operations/{name}/cancel", NeedOperator), Calls.CancelOperation)
+
 	callMaintain = call.Body(row("POST /v1/maintenances", NeedAdmin),
 		func(c Calls, ctx context.Context, in maintainCall) (Maintenance, error) {
 			return c.Maintain(ctx, in.Spec, in.DryRun)

@@ -59,7 +59,11 @@ type Service struct {
 	// SetLabel for all of them.
 	With []string `json:"with,omitempty"`
 	Set  string   `json:"set,omitempty"`
+	Rank int      `json:"rank,omitempty"` // see Workload.Rank
 }
+
+// Adoptable reports whether drover adopt --all takes a service that Discover has found.
+func (s Service) Adoptable() bool { return s.Spec != nil && !s.Kept }
 
 // Names returns the names of the services whose Kept field equals kept. It omits the host's own services.
 func (u Unmanaged) Names(kept bool) (names []string) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/engine"
 	"drover/internal/model/reason"
@@ -28,8 +27,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 
 // whole reports whether w shares its protection with other members of its set.
 func (v View) whole(w record.Workload) bool {
-	set := w.Labels[api.SetLabel]
-	return set != "" && slices.ContainsFunc(w.Protection.With, func(name string) bool { return v.Workloads[name].Labels[api.SetLabel] == set })
+	return slices.ContainsFunc(w.Protection.With, func(name string) bool { return w.InSetWith(v.Workloads[name]) })
 }
 
 // set returns w and the workloads on its host that share its protection, or are in its set and ask as much of their
@@ -48,13 +46,13 @@ func (v View) set(w record.Workload) []record.Workload {
 
 // alike returns the members of w's set that are protected apart from it, but could have the same point hosts.
 func (v View) alike(w record.Workload) (names []string) {
-	set, own := w.Labels[api.SetLabel], w.Protection
+	set, own := w.SetName(), w.Protection
 	if set == "" {
 		return nil
 	}
 	for name, other := range v.Workloads {
 		p := other.Protection
-		if other.Labels[api.SetLabel] == set && name != w.Name && p != nil && !slices.Contains(own.With, name) &&
+		if other.SetName() == set && name != w.Name && p != nil && !slices.Contains(own.With, name) &&
 			p.Copies == own.Copies && p.HoldOutput == own.HoldOutput && slices.Equal(p.To, own.To) {
 			names = append(names, name)
 		}

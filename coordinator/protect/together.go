@@ -22,7 +22,7 @@ func (v View) together(w record.Workload) (with, not []string) {
 		case "":
 			with = append(with, name)
 		case "is " + string(record.Exited):
-			if v.Workloads[name].Labels[api.ProjectLabel] == "" { // else the running members carry it
+			if v.Workloads[name].Project() == "" { // else the running members carry it
 				not = append(not, name+" "+why)
 			}
 		default:
@@ -76,7 +76,7 @@ func (v View) Apart() map[string]reason.Reason {
 // rejoin returns the advice that lets the points of other be taken with those of w again, or "".
 func (v View) rejoin(w, other record.Workload) string {
 	switch {
-	case other.Life == record.Exited && other.Labels[api.ProjectLabel] == "":
+	case other.Life == record.Exited && other.Project() == "":
 		return "if it should run: drover start " + other.Name
 	case other.Life != record.Started || other.Migration != "":
 		return ""

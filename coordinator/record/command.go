@@ -83,6 +83,8 @@ const (
 	TypeNetworkAdd    Type = "network-add"
 	TypeNetworkRemove Type = "network-remove"
 	TypeHostTunnel    Type = "host-tunnel"
+
+	TypeOperationPut Type = "operation-put"
 )
 
 // Command is one entry of the log.
@@ -184,6 +186,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeNetworkAdd:    decode[NetworkAdd],
 	TypeNetworkRemove: decode[NetworkRemove],
 	TypeHostTunnel:    decode[HostTunnel],
+
+	TypeOperationPut: decode[OperationPut],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {
@@ -230,6 +234,9 @@ func (s *State) Apply(index uint64, c Command) error {
 	}
 	s.Index = index
 	s.Applied = ring(s.Applied, c.ID, maxApplied)
+	if c.Type == TypeOperationPut { // operations have a history of their own
+		return nil
+	}
 	s.Audit = ring(s.Audit, Entry{Index: index, Time: c.Time, By: c.By, What: c.Type, On: change.subject(), End: end}, maxAudit)
 	return nil
 }

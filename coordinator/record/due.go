@@ -2,17 +2,15 @@ package record
 
 import (
 	"slices"
-
-	"drover/coordinator/api"
 )
 
 // projectOf returns the other members of w's compose project, if that was adopted as a whole.
 func projectOf(s *State, w Workload) []Workload {
-	project := w.Labels[api.ProjectLabel]
+	project := w.Project()
 	if project == "" {
 		return nil
 	}
-	return slices.DeleteFunc(s.SetOf(w), func(m Workload) bool { return m.Labels[api.ProjectLabel] != project })
+	return slices.DeleteFunc(s.SetOf(w), func(m Workload) bool { return m.Project() != project })
 }
 
 // lacksProjectProtection reports whether w's project has a protection that w does not share.

@@ -9,6 +9,7 @@ import (
 // index finds workloads without a scan of all of them. It is not stored: Load makes it anew.
 type index struct {
 	owned     map[string][]string // by host, sorted; a list is replaced, never changed
+	sets      map[string][]string // the members, likewise
 	protected map[string]bool
 	lost      map[string]bool
 	stored    map[string]bool
@@ -40,10 +41,13 @@ func (s *State) put(w Workload) {
 		w.Output = nil
 	}
 	w.Lease = s.leaseFor(w)
+	if was := s.Workloads[w.Name].SetName(); was != w.SetName() {
+		unlist(s.index.sets, was, w.Name)
+	}
 	s.Workloads[w.Name] = w
-	owned := s.index.owned[w.Owner]
-	if i, found := slices.BinarySearch(owned, w.Name); !found {
-		s.index.owned[w.Owner] = slices.Insert(slices.Clip(owned), i, w.Name)
+	list(s.index.owned, w.Owner, w.Name)
+	if w.SetName() != "" {
+		list(s.index.sets, w.SetName(), w.Name)
 	}
 	mark(s.index.protected, w.Name, w.Protection != nil)
 	mark(s.index.lost, w.Name, w.Life == Lost)
@@ -54,15 +58,27 @@ func (s *State) drop(name string) {
 	if s.Workloads[name].Spec.Network != "" {
 		s.rerouted(reroute{workload: name})
 	}
-	owner := s.Workloads[name].Owner
-	left := slices.DeleteFunc(slices.Clone(s.index.owned[owner]), func(n string) bool { return n == name })
-	if s.index.owned[owner] = left; len(left) == 0 {
-		delete(s.index.owned, owner)
-	}
+	unlist(s.index.owned, s.Workloads[name].Owner, name)
+	unlist(s.index.sets, s.Workloads[name].SetName(), name)
 	delete(s.index.protected, name)
 	delete(s.index.lost, name)
 	delete(s.index.stored, name)
 	delete(s.Workloads, name)
+}
+
+// list adds a name to the sorted list of a key.
+func list(lists map[string][]string, key, name string) {
+	if i, found := slices.BinarySearch(lists[key], name); !found {
+		lists[key] = slices.Insert(slices.Clip(lists[key]), i, name)
+	}
+}
+
+// unlist removes a name from the list of a key, and the key with its last name.
+func unlist(lists map[string][]string, key, name string) {
+	lists[key] = slices.DeleteFunc(slices.Clone(lists[key]), func(n string) bool { return n == name })
+	if len(lists[key]) == 0 {
+		delete(lists, key)
+	}
 }
 
 func mark(set map[string]bool, name string, in bool) {
@@ -74,19 +90,23 @@ func mark(set map[string]bool, name string, in bool) {
 }
 
 func newIndex(all map[string]Workload) index {
-	x := index{owned: map[string][]string{}, protected: map[string]bool{}, lost: map[string]bool{}, stored: map[string]bool{}}
-	for name, w := range all {
+	x := index{
+		owned: map[string][]string{}, sets: map[string][]string{},
+		protected: map[string]bool{}, lost: map[string]bool{}, stored: map[string]bool{},
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		w := all[name]
 		x.owned[w.Owner] = append(x.owned[w.Owner], name)
+		if set := w.SetName(); set != "" {
+			x.sets[set] = append(x.sets[set], name)
+		}
 		mark(x.protected, name, w.Protection != nil)
 		mark(x.lost, name, w.Life == Lost)
 		mark(x.stored, name, len(w.Points.All()) > 0)
-	}
-	for _, names := range x.owned {
-		slices.Sort(names)
 	}
 	return x
 }
 
 func (x index) clone() index {
-	return index{maps.Clone(x.owned), maps.Clone(x.protected), maps.Clone(x.lost), maps.Clone(x.stored), slices.Clip(x.reroutes)}
+	return index{maps.Clone(x.owned), maps.Clone(x.sets), maps.Clone(x.protected), maps.Clone(x.lost), maps.Clone(x.stored), slices.Clip(x.reroutes)}
 }

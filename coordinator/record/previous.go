@@ -40,6 +40,9 @@ func forPrevious(change Change) Change {
 			c.Hosts[i] = h
 		}
 		return c
+	case WorkloadAdd:
+		c.Rank = 0
+		return c
 	case RecoveryKeySet:
 		c.Apart = false
 		return c

@@ -15,7 +15,9 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		types = append(types, reflect.TypeOf(change))
+		if change.kind() != TypeOperationPut { // it is proposed only once the level has risen
+			types = append(types, reflect.TypeOf(change))
+		}
 	}
 	protocoltest.Check(t, types, func(v any) any {
 		if takeOver, ok := v.(WorkloadTakeOver); ok && takeOver.Migration != nil { // it is derived from surveys, which have none of these
@@ -28,6 +30,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		return forPrevious(v.(Change))
 	}, "Spec.accepted", "Operator.logs", "Lease.guarantors", "LeaseReissue.guarantors", "Expiry.revoked",
 		"PlanSpec.split", "PlanSpec.dry_run", // a maintenance without split gives none to its plans, and a dry run is not recorded
+		"Workload.rank",                                      // no workload has one before the level rises
 		"Warning.decision", "Warning.code", "Warning.member", // a plan's warnings are shown, and never recorded
 	)
 }

@@ -328,7 +328,7 @@ func (r *rebuilder) lose(w Workload) Workload {
 	return r.lost(w, r.c.time)
 }
 
-// removePlans removes unfinished plans and maintenances: they may have been carried out, or cancelled, long ago.
+// removePlans removes unfinished plans, maintenances and operations: they may have been carried out, or cancelled, long ago.
 func (r *rebuilder) removePlans() {
 	for _, name := range slices.Sorted(maps.Keys(r.Plans)) {
 		if !PlanEnded(r.Plans[name].State) {
@@ -341,5 +341,11 @@ func (r *rebuilder) removePlans() {
 			r.note("maintenance %s is removed; its hosts stay cordoned", m.Spec.Name)
 		}
 		return m.Ended.IsZero()
+	})
+	r.Operations = slices.DeleteFunc(slices.Clone(r.Operations), func(o Operation) bool {
+		if !o.HasEnded() {
+			r.note("operation %s on %s is removed: it may be done in part", o.ID, o.On.Name)
+		}
+		return !o.HasEnded()
 	})
 }

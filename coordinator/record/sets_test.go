@@ -9,13 +9,14 @@ import (
 )
 
 func TestTiedWorkloadsJoinOneSet(t *testing.T) {
-	s := &State{Workloads: map[string]Workload{"far": {Name: "far", Owner: "beta", Life: Started}}}
+	s := New()
+	s.put(Workload{Name: "far", Owner: "beta", Life: Started})
 	for name, set := range map[string]string{"app": "", "db": "", "web": "site", "proxy": "site", "queue": "jobs", "runner": "jobs"} {
 		w := Workload{Name: name, Owner: "alpha", Life: Started}
 		if set != "" {
 			w.Labels = labels.Set{api.SetLabel: set}
 		}
-		s.Workloads[name] = w
+		s.put(w)
 	}
 	for _, c := range []struct {
 		name, other, set string

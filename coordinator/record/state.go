@@ -45,6 +45,8 @@ type State struct {
 	Drills []api.Drill `json:"drills,omitempty"`
 	// Maintenances are the newest maxMaintenances, oldest first.
 	Maintenances []api.Maintenance `json:"maintenances,omitempty"`
+	// Operations are those that keptOperations keeps, oldest first. The list is replaced, not changed.
+	Operations []Operation `json:"operations,omitempty"`
 	// Rebuilt is nil unless the cluster has been rebuilt after it lost its majority.
 	Rebuilt *Rebuilt `json:"rebuilt,omitempty"`
 	// Mutes are by code. The map is replaced, not changed.
@@ -139,6 +141,8 @@ type Workload struct {
 	PointsKey keyring.Secret `json:"points_key,omitempty"`
 	Labels    labels.Set     `json:"labels,omitempty"`
 	Group     string         `json:"group,omitempty"`
+	// Rank is its place in the order of its set; see api.Workload.Rank.
+	Rank int `json:"rank,omitempty"`
 	// Lease is derived from the other fields; see leaseFor.
 	Lease *lease.Lease `json:"lease,omitempty"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.

@@ -18,6 +18,7 @@ type WorkloadAdd struct {
 	// Labels are merged with those of the lost workload that it replaces, if any.
 	Labels labels.Set `json:"labels,omitempty"`
 	Group  string     `json:"group,omitempty"`
+	Rank   int        `json:"rank,omitempty"`
 	// Joins says that it is to get the protection of its compose project, if that has one.
 	Joins bool `json:"joins,omitempty"`
 }
@@ -45,6 +46,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 			return err
 		}
 	}
+	w.Rank = cmp.Or(a.Rank, was.Rank)
 	w.Labels = was.Labels.With(a.Labels)
 	if err := w.Labels.Check(); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/sets"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -83,8 +84,8 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 			give(s, api.WayUnknown, u.Host, err.Error(), errs.NextOf(err))
 		}
 	}
-	var sets errgroup.Group
-	sets.SetLimit(examinedAtOnce)
+	var checks errgroup.Group
+	checks.SetLimit(examinedAtOnce)
 	for _, names := range tied(inspected, func(name string) bool {
 		if s := byName[name]; s != nil {
 			return !s.Kept && s.Spec != nil
@@ -92,9 +93,9 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 		w, err := d.node.Workload(name)
 		return err == nil && w.Owner == u.Host && !w.Ended()
 	}) {
-		sets.Go(func() error { d.checkTargets(ctx, u.Host, names, byName, inspected); return nil })
+		checks.Go(func() error { d.checkTargets(ctx, u.Host, names, byName, inspected); return nil })
 	}
-	_ = sets.Wait() // each has its error in its services
+	_ = checks.Wait() // each has its error in its services
 }
 
 // give sets the way in which a service can move, with a single finding as the explanation.
@@ -144,11 +145,17 @@ func (d *Discovery) checkTargets(ctx context.Context, host string, names []strin
 	for _, t := range trees { // a compose project gives the set its name
 		set = cmp.Or(set, byName[t.Spec.Name].Set)
 	}
+	inventories := map[string]workerapi.Inventory{}
+	for _, t := range trees {
+		inventories[t.Spec.Name] = t.Inventory
+	}
+	ranks := sets.Ranks(inventories)
 	prediction, err := d.moves.PredictDrain(ctx, host, trees, adopted)
 	for _, t := range trees {
 		s := byName[t.Spec.Name]
 		if len(names) > 1 {
 			s.With, s.Set = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == t.Spec.Name }), cmp.Or(set, names[0])
+			s.Rank = ranks[t.Spec.Name]
 		}
 		if s.Moves, s.To, s.Why = prediction.Way, prediction.To, prediction.Why[t.Spec.Name]; err != nil {
 			give(s, api.WayUnknown, host, err.Error(), errs.NextOf(err))

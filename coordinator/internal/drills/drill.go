@@ -1,5 +1,6 @@
 // Package drills rehearses recoveries: it has isolated copies restored from restore points and probed, and records how
-// that went. It owns the capacity that drills reserve on hosts. A drill lasts as long as its call. Start with Drills.
+// that went. It owns the capacity that drills reserve on hosts. A drill lasts as long as its call,
+// which an operation or a plan makes. Start with Drills.
 package drills
 
 import (

@@ -43,7 +43,7 @@ func (ds *Drills) withSets(named []record.Workload) []record.Workload {
 func (d *drill) bySet(ctx context.Context, all []member) map[string]func() error {
 	sets := map[[2]string][]member{} // by name and host
 	for _, m := range all {
-		if key := [2]string{m.Labels[api.SetLabel], m.Owner}; key[0] != "" && noDrill(m.Workload) == "" && !d.hasFilesOnly(ctx, m.Workload) {
+		if key := [2]string{m.SetName(), m.Owner}; key[0] != "" && noDrill(m.Workload) == "" && !d.hasFilesOnly(ctx, m.Workload) {
 			sets[key] = append(sets[key], m)
 		}
 	}

@@ -302,12 +302,12 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 // Otherwise that member would join again.
 func (l *Lifecycle) splitProject(ctx context.Context, w record.Workload) error {
 	req := api.LabelRequest{Workloads: []string{w.Name}, Remove: []string{api.ProjectLabel}}
-	if w.Labels[api.ProjectLabel] == "" || w.Ended() {
+	if w.Project() == "" || w.Ended() {
 		return nil
 	}
 	l.node.Read(func(s *record.State) {
 		for _, m := range s.SetOf(w) {
-			if m.Labels[api.ProjectLabel] == w.Labels[api.ProjectLabel] {
+			if m.Project() == w.Project() {
 				req.Workloads = append(req.Workloads, m.Name)
 			}
 		}

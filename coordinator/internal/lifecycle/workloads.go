@@ -99,7 +99,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, err
 	}
 	defer free()
-	w, err := l.Give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels, Group: req.Group})
+	w, err := l.Give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels, Group: req.Group, Rank: req.Rank})
 	placed()
 	if err != nil {
 		return api.Workload{}, err

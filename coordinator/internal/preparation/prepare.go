@@ -82,20 +82,22 @@ func (p *Preparer) Prepare(ctx context.Context, host string, req api.PrepareRequ
 
 // choose returns the named workloads with the other members of their sets, or all.
 func (p *Preparer) choose(names []string) (all []record.Workload, err error) {
-	var sets []string
-	for _, name := range names {
-		w, err := p.node.Workload(name)
-		if err != nil {
-			return nil, err
+	s := p.node.View()
+	all = base.Sorted(s.Workloads)
+	if len(names) > 0 {
+		named := map[string]record.Workload{}
+		for _, name := range names {
+			w, err := p.node.Workload(name)
+			if err != nil {
+				return nil, err
+			}
+			for _, member := range s.Set(w).Members {
+				named[member.Name] = member
+			}
 		}
-		if set := w.Labels[api.SetLabel]; set != "" {
-			sets = append(sets, set)
-		}
+		all = base.Sorted(named)
 	}
-	p.node.Read(func(s *record.State) { all = base.Sorted(s.Workloads) })
-	return slices.DeleteFunc(all, func(w record.Workload) bool {
-		return w.Spec.Traits().Transient || len(names) > 0 && !slices.Contains(names, w.Name) && !slices.Contains(sets, w.Labels[api.SetLabel])
-	}), nil
+	return slices.DeleteFunc(all, func(w record.Workload) bool { return w.Spec.Traits().Transient }), nil
 }
 
 // askOwners collects the needs of the workloads that are on other hosts.

@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/life"
+	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
@@ -21,18 +22,9 @@ import (
 // followedWithin is how long a host may take to follow a container that compose has created anew.
 const followedWithin = 30 * time.Second
 
-// Protect protects a workload, once the record knows what compose has just done. Members that turn out to run are included.
+// Protect protects a workload, once the record knows what compose has just done.
 func (p *Projects) Protect(ctx context.Context, name string, asked api.Protection) (api.Workload, error) {
-	_ = p.with(ctx, name, func(pr project) error { // health reports a failure
-		err := p.catchUp(ctx, pr)
-		for _, w := range p.all()[pr.key].living() {
-			isNew := w.Name != name && !slices.ContainsFunc(pr.living(), func(was record.Workload) bool { return was.Name == w.Name })
-			if isNew && !asked.HoldOutput && len(asked.With) < api.MaxWith && !slices.Contains(asked.With, w.Name) {
-				asked.With = append(slices.Clip(asked.With), w.Name)
-			}
-		}
-		return err
-	})
+	_ = p.with(ctx, name, func(pr project) error { return p.catchUp(ctx, pr) }) // health reports a failure
 	return p.Protection.ProtectOrUndo(ctx, name, asked)
 }
 
@@ -170,15 +162,17 @@ func (p *Projects) protect(ctx context.Context, pr project) error {
 
 // sharedWith returns the protection under which w has points of the same instants as like, if it can.
 func (p *Projects) sharedWith(like, w record.Workload) api.Protection {
-	same := *like.Protection
-	same.With = slices.DeleteFunc(append([]string{like.Name}, same.With...), func(name string) bool {
-		other, err := p.Node.Workload(name)
-		return err != nil || other.Ended()
-	})
-	if slices.Sort(same.With); same.HoldOutput || len(same.With) > api.MaxWith {
-		same.With = nil
+	members := map[string]*api.Protection{}
+	for _, name := range append([]string{like.Name}, like.Protection.With...) {
+		if m, err := p.Node.Workload(name); err == nil && !m.Ended() {
+			members[name] = m.Protection
+		}
 	}
-	if same.Probing = (api.Probing{}); w.Protection != nil {
+	same := *like.Protection
+	same.With = nil
+	same.With, _ = protect.Share(same, members, p.Node.Level()) // those that are apart have their protection
+	same.Probing = api.Probing{}
+	if w.Protection != nil {
 		same.Probing = w.Protection.Probing
 	}
 	return same

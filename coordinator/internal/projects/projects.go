@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -45,13 +44,13 @@ type Projects struct {
 // Join puts a container that has just been adopted into the set of its project, unless it was given another.
 func (p *Projects) Join(ctx context.Context, w api.Workload) (api.Workload, error) {
 	project := w.Status.ProjectName()
-	if project == "" || w.Labels[api.SetLabel] != "" {
+	if project == "" || w.SetName() != "" {
 		return w, nil
 	}
 	set := labels.Set{api.SetLabel: p.Discovery.SetOfProject(project, w.Owner)}
 	p.Node.Read(func(s *record.State) {
-		for _, m := range s.SetOf(record.Workload{Labels: set}) {
-			if m.Labels[api.ProjectLabel] == project {
+		for _, m := range s.SetNamed(set[api.SetLabel]).Members {
+			if m.Project() == project {
 				set[api.ProjectLabel] = project
 			}
 		}
@@ -70,23 +69,22 @@ type project struct {
 func (p *Projects) all() map[string]project {
 	all := map[string]project{}
 	p.Node.Read(func(s *record.State) {
-		for _, w := range s.Workloads {
-			if key := keyOf(w); key != "" {
-				all[key] = project{key, w.Labels[api.ProjectLabel], append(all[key].members, w)}
+		for _, set := range s.Sets() {
+			for _, w := range set.Members {
+				if key := keyOf(w); key != "" {
+					all[key] = project{key, w.Project(), append(all[key].members, w)}
+				}
 			}
 		}
 	})
-	for _, pr := range all {
-		slices.SortFunc(pr.members, func(a, b record.Workload) int { return strings.Compare(a.Name, b.Name) })
-	}
 	return all
 }
 
 func keyOf(w record.Workload) string {
-	if w.Labels[api.ProjectLabel] == "" || w.Labels[api.SetLabel] == "" {
+	if w.Project() == "" || w.SetName() == "" {
 		return ""
 	}
-	return w.Labels[api.SetLabel] + "/" + w.Labels[api.ProjectLabel]
+	return w.SetName() + "/" + w.Project()
 }
 
 // living returns the members that have trees.

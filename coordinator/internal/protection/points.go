@@ -74,7 +74,7 @@ func (pr *Protector) outputBlocked(w record.Workload, st workload.Status, now ti
 		return nil
 	}
 	alone := ""
-	if w.Labels[api.SetLabel] != "" { // or members without held output would join its protection, which needs a point host
+	if w.SetName() != "" { // or members without held output would join its protection, which needs a point host
 		alone = " --alone"
 	}
 	return []reason.Reason{

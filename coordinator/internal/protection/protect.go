@@ -5,6 +5,7 @@ package protection
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 )
 
 // Protector gives a leader's orders about restore points.
@@ -40,6 +42,9 @@ func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, mv
 func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection) (api.Workload, error) {
 	if err := p.Check(); err != nil {
 		return api.Workload{}, err
+	}
+	if len(p.With) > api.PreviousMaxWith && pr.node.Level() < protocol.Current {
+		return api.Workload{}, base.UpgradeUnfinished(fmt.Sprintf("protecting more than %d services together", api.PreviousMaxWith+1))
 	}
 	w, err := pr.node.Workload(name)
 	switch {

@@ -42,7 +42,7 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 			out = append(out, f)
 			continue
 		}
-		set := w.Labels[api.SetLabel]
+		set := w.SetName()
 		o.To = cmp.Or(o.To, hosts[set], rc.hostOfSet(w, o.Off))
 		if err := rc.forecast(ctx, w, o, taken, &f); err != nil {
 			f.Error, f.Next = err.Error(), errs.NextOf(err)

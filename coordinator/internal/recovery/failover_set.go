@@ -14,20 +14,15 @@ import (
 	"drover/internal/model/workload"
 )
 
-// sameSet reports whether two workloads are in one set.
-func sameSet(a, b record.Workload) bool {
-	return a.Labels[api.SetLabel] != "" && a.Labels[api.SetLabel] == b.Labels[api.SetLabel]
-}
-
 // waitsForSetLocked returns why w's failover has to wait for another member of its set, or the zero Reason. auto lists
 // the workloads with a lease, and due those that could be recovered now.
 func (rc *Recovery) waitsForSetLocked(w record.Workload, auto []record.Workload, due map[string]bool, now time.Time) reason.Reason {
-	if w.Labels[api.SetLabel] == "" {
+	if w.SetName() == "" {
 		return reason.Reason{}
 	}
 	hostFails := w.Life != record.Lost || rc.fleet.Silent(w.Owner, now)
 	for _, other := range auto {
-		if !sameSet(w, other) || due[other.Name] {
+		if !w.InSetWith(other) || due[other.Name] {
 			continue
 		}
 		if other.Life == record.Starting || other.Owner == w.Owner && (rc.leases.progress[other.Name] != nil || hostFails && !other.Ended()) {
@@ -41,7 +36,7 @@ func (rc *Recovery) waitsForSetLocked(w record.Workload, auto []record.Workload,
 // bySet groups the casualties that are recovered together.
 func bySet(all []casualty) (groups [][]casualty) {
 	for _, w := range all {
-		if i := slices.IndexFunc(groups, func(g []casualty) bool { return sameSet(g[0].Workload, w.Workload) && g[0].Owner == w.Owner }); i >= 0 {
+		if i := slices.IndexFunc(groups, func(g []casualty) bool { return g[0].InSetWith(w.Workload) && g[0].Owner == w.Owner }); i >= 0 {
 			groups[i] = append(groups[i], w)
 		} else {
 			groups = append(groups, []casualty{w})
@@ -73,7 +68,7 @@ func (rc *Recovery) attemptFailovers(ctx context.Context, group []casualty) {
 	}
 	switch {
 	case err != nil || len(rest) == 0:
-	case rest[0].Labels[api.SetLabel] == "":
+	case rest[0].SetName() == "":
 		err = rc.restoreCasualty(ctx, rest[0], rc.finalOf(rest[0]))
 	default:
 		err = rc.failOverSet(ctx, rest)

@@ -238,8 +238,8 @@ func (rc *Recovery) recovered(w record.Workload, o api.RecoverOptions) bool {
 		rc.fleet.Silent(w.Owner, time.Now()) {
 		return false
 	}
-	later := o.Point.Sub(r.Point)                                         // of points in the same second
-	withSet := r.Asked && w.Labels[api.SetLabel] != "" && o.Off == r.From // the same request for another member has recovered it
+	later := o.Point.Sub(r.Point)                              // of points in the same second
+	withSet := r.Asked && w.SetName() != "" && o.Off == r.From // the same request for another member has recovered it
 	return (o.To == "" || o.To == r.To) && (o.Off == "" || o.Off == r.From) &&
 		(o.Point.IsZero() || later >= 0 && (later < time.Second || withSet))
 }

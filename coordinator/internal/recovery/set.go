@@ -44,7 +44,7 @@ func (rc *Recovery) downWith(w record.Workload, point api.Point, o api.RecoverOp
 		case other.Protection == nil, other.End.IsCarried():
 		case goesOn || other.Life == record.Lost || other.Life == w.Life: // one that had ended before its host stays so
 			down = append(down, other)
-		case other.Labels[api.ProjectLabel] != "" && other.ExitedAt.After(point.Time) && slices.Contains(point.With, other.Name):
+		case other.Project() != "" && other.ExitedAt.After(point.Time) && slices.Contains(point.With, other.Name):
 			down = append(down, other) // no other point has its volumes, and compose would start it on empty ones
 		}
 	}

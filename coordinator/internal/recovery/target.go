@@ -127,7 +127,7 @@ func (rc *Recovery) otherMembers(w record.Workload) (all []record.Workload) {
 // too. The caller runs done afterwards.
 func (rc *Recovery) awaitTurn(ctx context.Context, name string) (done func(), err error) {
 	w, _ := rc.node.Workload(name) // the recovery reports an unknown one
-	set := w.Labels[api.SetLabel]
+	set := w.SetName()
 	if set == "" {
 		return func() {}, nil
 	}

@@ -16,7 +16,7 @@ import (
 func PartlyProtected(s *record.State) (all []api.Problem) {
 	sets := map[string][]record.Workload{}
 	for _, w := range s.Workloads {
-		if set := w.Labels[api.SetLabel]; set != "" && !w.Ended() {
+		if set := w.SetName(); set != "" && !w.Ended() {
 			sets[set] = append(sets[set], w)
 		}
 	}

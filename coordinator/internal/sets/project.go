@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"drover/coordinator/api"
 	"drover/coordinator/record"
 )
 
@@ -16,8 +15,8 @@ func OfProject(s *record.State, project, host string, projectOf func(record.Work
 	taken := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(s.Workloads)) {
 		w := s.Workloads[name]
-		set := w.Labels[api.SetLabel]
-		if w.Owner != host || w.Labels[api.ProjectLabel] != project && projectOf(w) != project {
+		set := w.SetName()
+		if w.Owner != host || w.Project() != project && projectOf(w) != project {
 			taken[name], taken[set] = true, true
 		} else if set != "" {
 			return set

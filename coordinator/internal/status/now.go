@@ -43,7 +43,7 @@ func (v *Status) WorkloadNow(w record.Workload, now time.Time) api.Workload {
 	st, why := v.statusNow(w, now)
 	st.Name, st.Spec, st.Epoch, st.Migration = w.Name, w.Spec, w.Epoch, w.Migration
 	out := api.Workload{Name: w.Name, Spec: w.Spec, Owner: w.Owner, Epoch: w.Epoch, Migration: w.Migration, Created: w.Created, Status: st, Reasons: why,
-		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery, Group: w.Group, Drained: w.Drained, Restarts: w.Restarts}
+		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery, Group: w.Group, Rank: w.Rank, Drained: w.Drained, Restarts: w.Restarts}
 	if w.Migration == "" {
 		out.Copies = v.fleet.Copies(w.Name, w.Owner)
 	} else {

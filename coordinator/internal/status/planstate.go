@@ -74,13 +74,13 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	maps.DeleteFunc(apart, func(group string, _ bool) bool { return s.Groups[group].Apart == "" })
 	sets := map[string]bool{}
 	for _, w := range e.workloads {
-		if set := w.Labels[api.SetLabel]; set != "" {
+		if set := w.SetName(); set != "" {
 			sets[set] = true
 		}
 	}
 	if len(apart)+len(sets) > 0 {
 		for name, w := range s.Workloads {
-			if apart[w.Group] || sets[w.Labels[api.SetLabel]] {
+			if apart[w.Group] || sets[w.SetName()] {
 				e.workloads[name] = w
 			}
 		}

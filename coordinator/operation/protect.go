@@ -1,0 +1,261 @@
+package operation
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/protect"
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/internal/protocol"
+	"drover/internal/wait"
+)
+
+// firstPointPoll is how often the wait for a first restore point looks, and reports.
+const firstPointPoll = 500 * time.Millisecond
+
+func checkProtect(ctx context.Context, j *job) error {
+	if err := j.req.Protect.Settings.Check(); err != nil {
+		return err
+	}
+	w, err := FindMember(ctx, j.calls, j.req.Target, j.req.Protect.Alone)
+	if err != nil {
+		return err
+	}
+	j.actOn(subjectWithSet(w, j.req.Protect.Alone), w)
+	all, err := j.calls.Workloads(ctx)
+	for _, other := range all { // the doctor may tie any workload of the host to the set
+		isNear := other.Owner == w.Owner || w.SetName() != "" && other.SetName() == w.SetName()
+		if isNear && (other.Protection != nil || other.Newest != nil) {
+			j.work.Kept = append(j.work.Kept, other.Name)
+		}
+	}
+	return err
+}
+
+// protectSet protects a workload with its set, and waits for their first points. Cancelling ends only that wait. After a
+// failure, the members that had no protection are left without one.
+func protectSet(ctx context.Context, j *job) error {
+	p := &protecting{job: j, asked: j.req.Protect, given: j.work.Protected}
+	err := p.run(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return p.undo(err)
+}
+
+// protecting is the state of a protect operation.
+type protecting struct {
+	*job
+	asked api.ProtectRequest
+	given []string // the workloads that have got their settings; the named one is the first
+}
+
+func (p *protecting) run(ctx context.Context) error {
+	if len(p.given) == 0 {
+		if err := p.giveAll(ctx); err != nil || p.asked.NoWait {
+			return err
+		}
+		// A later leader must not give the settings again: somebody may change them during the wait.
+		p.update(func() { p.work.Protected = p.given })
+		if err := p.save(); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Backward(p.given) {
+		if err := p.awaitPoint(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// giveAll gives the set its settings. The cluster may find further members when it examines these, so that is repeated
+// until the set stays the same.
+func (p *protecting) giveAll(ctx context.Context) error {
+	name := p.work.Members[0].Name
+	var protected api.Workload
+	var failed error
+	for known := -1; ; {
+		w, err := p.calls.Workload(ctx, name)
+		if err != nil {
+			return err
+		}
+		others, err := Others(ctx, p.calls, w)
+		if err != nil {
+			return err
+		}
+		living := len(slices.DeleteFunc(slices.Clone(others), func(m api.Workload) bool { return !m.HasTree() }))
+		if known >= 0 && (p.asked.Alone || living <= known) {
+			break
+		}
+		known = living
+		protected, failed = p.giveSet(ctx, w, others)
+	}
+	if failed != nil {
+		return failed
+	}
+	p.reportOn(name, protected, nil)
+	if len(p.given) > 1 {
+		p.note("%s is protected with %s", name, strings.Join(p.given[1:], ", "))
+	}
+	return nil
+}
+
+// giveSet is one attempt of giveAll.
+func (p *protecting) giveSet(ctx context.Context, w api.Workload, others []api.Workload) (api.Workload, error) {
+	settings := p.asked.Settings
+	settings.Offsite = nil
+	isGiven := p.isGiven
+	var apart []string
+	if len(others) > 0 {
+		var err error
+		settings.With, apart, err = p.divide(ctx, w, others)
+		if err != nil {
+			return api.Workload{}, err
+		}
+		isGiven = func(setting string) bool { return setting == "with" || p.isGiven(setting) }
+	}
+	protected, err := p.give(ctx, w.Name, settings, isGiven)
+	if err != nil {
+		return protected, err
+	}
+	for _, m := range others {
+		if !slices.Contains(apart, m.Name) {
+			continue
+		}
+		same := *protected.Protection
+		same.With, same.Probing = nil, api.Probing{}
+		isGiven := func(setting string) bool {
+			return m.Protection == nil || setting == "auto" && same.Lease > 0 || setting != "with" && p.isGiven(setting)
+		}
+		if _, err := p.give(ctx, m.Name, same, isGiven); err != nil {
+			return protected, errs.Wrap(err, "protect %s, of the set of %s", m.Name, w.Name)
+		}
+	}
+	return protected, nil
+}
+
+// divide returns the workloads that are to have points of the same instants as w, and the members of its set that cannot.
+func (p *protecting) divide(ctx context.Context, w api.Workload, others []api.Workload) (with, apart []string, err error) {
+	own := p.asked.Settings
+	if old := w.Protection; old != nil && !p.asked.Reset {
+		own.HoldOutput = own.HoldOutput || old.HoldOutput && !p.isGiven("hold-output")
+		if !p.isGiven("with") { // those outside the set stay
+			own.With = slices.DeleteFunc(slices.Clone(old.With), func(name string) bool {
+				return slices.ContainsFunc(others, func(m api.Workload) bool { return m.Name == name })
+			})
+		}
+	}
+	members := map[string]*api.Protection{}
+	for _, m := range others {
+		if m.HasTree() && !p.asked.Alone {
+			members[m.Name] = m.Protection
+		}
+	}
+	status := api.ClusterStatus{Format: protocol.Current}
+	if len(own.With)+len(members) > api.PreviousMaxWith {
+		status, err = p.calls.Cluster(ctx)
+	}
+	with, apart = protect.Share(own, members, status.Format)
+	return with, apart, err
+}
+
+// give gives one workload a protection, and those in its With. isGiven says which settings count as asked for.
+func (p *protecting) give(ctx context.Context, name string, settings api.Protection, isGiven func(string) bool) (w api.Workload, err error) {
+	err = p.step(ctx, func() error {
+		whole, err := p.complete(ctx, name, settings, isGiven)
+		if err != nil {
+			return err
+		}
+		w, err = p.calls.Protect(ctx, name, whole)
+		if err == nil {
+			p.given = union(p.given, append([]string{name}, whole.With...))
+		}
+		return err
+	})
+	return w, err
+}
+
+// awaitPoint reports a workload until its first restore point is complete, and its first off-site one.
+func (p *protecting) awaitPoint(ctx context.Context, name string) error {
+	for {
+		w, err := p.calls.Workload(p.lasting, name)
+		if err != nil {
+			return err
+		}
+		p.report(api.Report{Name: name, Workload: &w, Passing: true})
+		if w.HasPoint() && !w.AwaitsOffsite() {
+			p.reportOn(name, w, nil)
+			return nil
+		}
+		if err := noPoint(w); err != nil && time.Now().After(p.retryUntil) { // a later leader has yet to give its orders
+			return err
+		}
+		if !wait.Sleep(ctx, firstPointPoll) {
+			point := "restore point"
+			if w.HasPoint() {
+				point = "off-site point"
+			}
+			return errs.New(errs.Failed, "stopped waiting: %s is protected, and its first %s is still to come", name, point).
+				WithNext("drover list points %s", name)
+		}
+	}
+}
+
+// noPoint returns the reason why a workload will get no restore point, or nil.
+func noPoint(w api.Workload) error {
+	why := reason.Find(w.Reasons, reason.PointsRefused)
+	if why.Code == "" {
+		why = reason.Find(w.Reasons, reason.LeaseRefused)
+	}
+	if why.Code == "" && w.Newest == nil {
+		why = reason.Find(w.Reasons, reason.NoHostForPoints)
+	}
+	if why.Code == "" && w.AwaitsOffsite() {
+		why = reason.Find(w.Reasons, reason.OffsiteFailing)
+	}
+	switch {
+	case w.Protection == nil:
+		return errs.New(errs.Conflict, "%s is no longer protected: somebody has ended that", w.Name)
+	case !w.HasTree():
+		return errs.New(errs.Conflict, "%s is %s", w.Name, w.Status.State).WithNext("drover show %s", w.Name)
+	case why.Code != "":
+		return errs.New(errs.Failed, "%s", why.Text).WithNext("%s", why.Command)
+	}
+	return nil
+}
+
+// undo ends the first protections after a failure, and returns its error. That deletes points, so it spares a workload
+// that had any before, or of which they may be all that is left.
+func (p *protecting) undo(failed error) error {
+	var undone []string
+	for _, name := range p.given {
+		w, err := p.calls.Workload(p.lasting, name)
+		mayBeDown := !w.HasTree() || w.Status.State == workload.Silent
+		if slices.Contains(p.work.Kept, name) || mayBeDown && w.Newest != nil {
+			continue
+		}
+		if err == nil {
+			err = p.insist(p.lasting, func() error {
+				_, err := p.calls.Unprotect(p.lasting, name)
+				return err
+			})
+		}
+		switch {
+		case err == nil:
+			undone = append(undone, name)
+		case errs.KindOf(err) != errs.NotFound:
+			return errs.New(errs.KindOf(failed), "%w; the protection of %s stays set", failed, name).
+				WithNext("%s; drover unprotect %s ends it", errs.NextOf(failed), name)
+		}
+	}
+	if len(undone) == 0 {
+		return failed
+	}
+	return errs.New(errs.KindOf(failed), "%w; left unprotected: %s", failed, strings.Join(undone, ", ")).WithNext("%s", errs.NextOf(failed))
+}
