@@ -93,7 +93,7 @@ func (a *app) cmdApply() *cobra.Command {
 		case defines:
 			defined, err = a.readDefinitions(args[0], text)
 		default:
-			if spec, err = a.readPlan(args[0], text); err == nil && cmd.Flags().Changed("grace") {
+			if spec, err = readPlan(args[0], text); err == nil && cmd.Flags().Changed("grace") {
 				return badUse(cmd, "%s defines no services: --grace is not for plans", args[0])
 			}
 		}

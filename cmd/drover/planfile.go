@@ -1,20 +1,16 @@
 package main
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v4"
 
+	"drover/cmd/drover/internal/yamldoc"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -26,130 +22,7 @@ import (
 // maxPlan bounds a plan's file, in bytes: 10,000 moves with all options fit.
 const maxPlan = 8 << 20
 
-// planFile is a plan as people write it.
-type planFile struct {
-	Name        string     `yaml:"name"`
-	Migrations  []planMove `yaml:"migrations"`
-	Parallel    planCount  `yaml:"parallel"`
-	PerSource   planCount  `yaml:"per_source"`
-	PerTarget   planCount  `yaml:"per_target"`
-	ByLinks     bool       `yaml:"by_links"`
-	OnFailure   string     `yaml:"on_failure"`
-	Split       bool       `yaml:"split"`
-	StartAt     planTime   `yaml:"start_at"`
-	Cron        string     `yaml:"cron"`
-	StartWithin planSpan   `yaml:"start_within"`
-	Deadline    planSpan   `yaml:"deadline"` // the older name of start_within
-}
-
-type planMove struct {
-	Workload string      `yaml:"workload"`
-	To       string      `yaml:"to"`
-	Options  planOptions `yaml:"options"`
-}
-
-type planOptions struct {
-	Policy           migration.Policy     `yaml:"policy"`
-	Mode             migration.Mode       `yaml:"mode"`
-	Fallback         string               `yaml:"fallback"`
-	FinalState       migration.FinalState `yaml:"final_state"`
-	SourceFinalState migration.FinalState `yaml:"source_final_state"`
-	MaxRounds        planCount            `yaml:"max_rounds"`
-	Downtime         *planSpan            `yaml:"downtime"`
-	Strict           *bool                `yaml:"strict"`
-	Patience         *planSpan            `yaml:"patience"`
-	Throttle         *planCount           `yaml:"throttle"`
-	Tracker          string               `yaml:"tracker"`
-	Compression      string               `yaml:"compression"`
-	Fill             string               `yaml:"fill"`
-	Bandwidth        *planSize            `yaml:"bandwidth"`
-	ResetConnections bool                 `yaml:"reset_connections"`
-	Probation        *planSpan            `yaml:"probation"`
-	Deadline         *planSpan            `yaml:"deadline"`
-	FreezeDeadline   *planSpan            `yaml:"freeze_deadline"`
-}
-
-// planSize, planSpan, planTime and planCount parse sizes, durations, times and numbers like the configuration and the
-// flags. A time without a zone is in UTC.
-type (
-	planSize  configs.Size
-	planSpan  time.Duration
-	planTime  time.Time
-	planCount int
-)
-
-func (c *planCount) UnmarshalYAML(n *yaml.Node) error {
-	var exact float64
-	if n.Decode((*int)(c)) == nil && n.Decode(&exact) == nil && exact == float64(*c) { // also 0x10, 1_000 and 2.0
-		return nil
-	}
-	count, err := strconv.Atoi(strings.TrimSpace(n.Value))
-	if err != nil {
-		return errs.New(errs.Invalid, "%q is not a whole number", n.Value)
-	}
-	*c = planCount(count)
-	return nil
-}
-
-func (s *planSpan) UnmarshalYAML(n *yaml.Node) error {
-	d, err := configs.ParseDuration(n.Value)
-	if strings.TrimSpace(n.Value) == "0" {
-		err = errs.New(errs.Invalid, "0 has no unit: leave it out for the default")
-	}
-	*s = planSpan(d)
-	return err
-}
-
-func (t *planTime) UnmarshalYAML(n *yaml.Node) error {
-	if n.Decode((*time.Time)(t)) == nil { // a day alone, too
-		return nil
-	}
-	at, err := parseDate(n.Value, time.UTC)
-	*t = planTime(at)
-	return err
-}
-
-func (s *planSize) UnmarshalYAML(n *yaml.Node) error {
-	size, err := configs.ParseSize(n.Value)
-	*s = planSize(size)
-	return err
-}
-
-// readPlan reads the text of file as a plan of migrations.
-func (a *app) readPlan(file string, text []byte) (api.PlanSpec, error) {
-	var p planFile
-	if err := a.decodePlanText(file, "apply", text, &p); err != nil {
-		return api.PlanSpec{}, err
-	}
-	return p.spec(file)
-}
-
-// decodePlan strictly decodes a plan file, or standard input for "-". verb names the command whose help shows the
-// format.
-func (a *app) decodePlan(file, verb string, into any) error {
-	text, err := a.planText(file, verb)
-	if err != nil {
-		return err
-	}
-	return a.decodePlanText(file, verb, text, into)
-}
-
-func (a *app) decodePlanText(file, verb string, text []byte, into any) error {
-	doc, err := parsePlan(text)
-	if err != nil {
-		return badPlan(file, verb, text, err)
-	}
-	if found := octals(doc); len(found) > 0 {
-		a.Say("warning: plan %s: a leading 0 makes a number octal: %s", file, errs.List(found))
-	}
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	dec.KnownFields(true)
-	if err := dec.Decode(into); err != nil {
-		return badPlan(file, verb, text, err)
-	}
-	return nil
-}
-
+// planText returns the text of a file, or of standard input for "-". verb names the command whose help shows the format.
 func (a *app) planText(file, verb string) ([]byte, error) {
 	in := a.in
 	if file != "-" {
@@ -176,85 +49,110 @@ func (a *app) planText(file, verb string) ([]byte, error) {
 	return text, nil
 }
 
-var unknownKey = regexp.MustCompile(`field (.+?) not found in type [\w.]+`)
+// planReader reads a plan of moves or a site's plan.
+type planReader struct{ yamldoc.Reader }
 
-// badPlan rewords a decoding error in terms of the file, on one line.
-func badPlan(file, verb string, content []byte, err error) error {
-	if errors.Is(err, io.EOF) {
-		return errs.New(errs.Invalid, "plan %s is empty", file).WithNext("drover %s --help shows what one looks like", verb)
+// readPlan reads the text of file as a plan of migrations. The cluster checks what only it can know.
+func readPlan(file string, text []byte) (api.PlanSpec, error) {
+	var r planReader
+	var s api.PlanSpec
+	r.Synonyms = map[string]string{"deadline": "start_within"} // a move's options have no start_within
+	r.Document(text, "a plan", yamldoc.Keys{
+		"name":         func(n *yaml.Node) { s.Name = r.Word(n) },
+		"migrations":   func(n *yaml.Node) { s.Migrations = r.moves(n) },
+		"parallel":     func(n *yaml.Node) { s.Parallel = r.Number(n) },
+		"per_source":   func(n *yaml.Node) { s.PerSource = r.Number(n) },
+		"per_target":   func(n *yaml.Node) { s.PerTarget = r.Number(n) },
+		"by_links":     func(n *yaml.Node) { s.ByLinks = r.Flag(n) },
+		"on_failure":   func(n *yaml.Node) { s.OnFailure = r.Keyword(n) },
+		"split":        func(n *yaml.Node) { s.Split = r.Flag(n) },
+		"start_at":     func(n *yaml.Node) { s.StartAt = r.moment(n) },
+		"cron":         func(n *yaml.Node) { s.Cron = r.Word(n) },
+		"start_within": func(n *yaml.Node) { s.Deadline = r.span(n) },
+	})
+	switch {
+	case len(r.Problems) > 0:
+	case len(s.Migrations) == 0:
+		r.Problems = []string{"it has no moves"}
+	case s.ByLinks && (s.Parallel != 0 || s.PerSource != 0 || s.PerTarget != 0):
+		r.Problems = []string{"by_links excludes parallel, per_source and per_target"}
 	}
-	text := configs.WhyNotYAML(content, err)
-	if many, ok := errors.AsType[*yaml.LoadErrors](err); ok {
-		var all []string
-		for _, e := range many.Errors {
-			all = append(all, fmt.Sprintf("line %d: %s", e.Mark.Line, e.Message))
-		}
-		text = errs.List(all)
-	}
-	text = unknownKey.ReplaceAllString(text, "there is no key $1")
-	for from, to := range map[string]string{
-		"into main.planFile": "as a plan", "into []main.planMove": "as a list of moves", "into main.planMove": "as a move",
-		"into main.siteFile": "as a plan", "into []main.siteGroup": "as a list of groups", "into main.siteGroup": "as a group",
-		"into []main.siteMember": "as a list of services", "into main.siteProbes": "as a service", "into string": "as text",
-		"into main.planOptions": "as options", "into time.Duration": "as a duration such as 5m", "into int": "as a number", "into time.Time": "as a time",
-		"cannot construct !!": "cannot read a ", "into bool": "as true or false",
-	} {
-		text = strings.ReplaceAll(text, from, to)
-	}
-	return errs.New(errs.Invalid, "plan %s: %s", file, text).
-		WithNext("drover %s --help shows what a plan looks like", verb)
+	return s, r.Err("plan "+file, "apply")
 }
 
-// spec converts the file to the cluster's form. The cluster checks what only it can know.
-func (p planFile) spec(file string) (api.PlanSpec, error) {
-	s := api.PlanSpec{
-		Name: p.Name, Parallel: int(p.Parallel), PerSource: int(p.PerSource), PerTarget: int(p.PerTarget), OnFailure: word(p.OnFailure),
-		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(cmp.Or(p.StartWithin, p.Deadline)), ByLinks: p.ByLinks, Split: p.Split,
-	}
-	if p.ByLinks && (p.Parallel != 0 || p.PerSource != 0 || p.PerTarget != 0) {
-		return s, errs.New(errs.Invalid, "plan %s: by_links excludes parallel, per_source and per_target", file)
-	}
-	if p.StartWithin != 0 && p.Deadline != 0 {
-		return s, errs.New(errs.Invalid, "plan %s: deadline is the older name of start_within: give one", file)
-	}
-	if len(p.Migrations) == 0 {
-		return s, errs.New(errs.Invalid, "plan %s has no moves", file).WithNext("drover apply --help shows what one looks like")
-	}
-	for i, m := range p.Migrations {
-		if m.Workload == "" || m.To == "" {
-			return s, errs.New(errs.Invalid, "plan %s: move %d lacks one of the keys \"workload\" and \"to\"", file, i+1)
+func (r *planReader) moves(list *yaml.Node) (all []api.PlanItem) {
+	for _, at := range r.List(list) {
+		var m api.PlanItem
+		before := len(r.Problems)
+		r.Fields(at, "a move", yamldoc.Keys{
+			"workload": func(n *yaml.Node) { m.Workload = r.Word(n) },
+			"to":       func(n *yaml.Node) { m.To = r.Word(n) },
+			"options":  func(n *yaml.Node) { m.Options = r.options(n) },
+		})
+		if len(r.Problems) == before && (m.Workload == "" || m.To == "") {
+			r.Fail(at, `a move lacks one of the keys "workload" and "to"`)
 		}
-		var contradicts error
-		m.Options.Mode, contradicts = modeWith(m.Options.Mode, m.Options.Fallback)
-		if err := cmp.Or(contradicts, m.Options.check()); err != nil {
-			return s, errs.New(errs.Invalid, "plan %s: move %d, %s: %w", file, i+1, m.Workload, err).WithNext("%s", errs.NextOf(err))
-		}
-		s.Migrations = append(s.Migrations, api.PlanItem{Workload: m.Workload, To: m.To, Options: m.Options.options()})
+		all = append(all, m)
 	}
-	return s, nil
+	return all
+}
+
+func (r *planReader) options(at *yaml.Node) (o workerapi.MoveOptions) {
+	var fallback string
+	before := len(r.Problems)
+	r.Fields(at, "options", yamldoc.Keys{
+		"policy":             func(n *yaml.Node) { o.Policy = migration.Policy(r.Keyword(n)) },
+		"mode":               func(n *yaml.Node) { o.Mode = migration.Mode(r.Keyword(n)) },
+		"fallback":           func(n *yaml.Node) { fallback = r.Keyword(n) },
+		"final_state":        func(n *yaml.Node) { o.FinalState = migration.FinalState(r.Keyword(n)) },
+		"source_final_state": func(n *yaml.Node) { o.SourceFinalState = migration.FinalState(r.Keyword(n)) },
+		"max_rounds":         func(n *yaml.Node) { o.MaxRounds = r.Number(n) },
+		"downtime":           func(n *yaml.Node) { o.Downtime = r.span(n) },
+		"strict":             func(n *yaml.Node) { o.DowntimeStrict = new(r.Flag(n)) },
+		"patience":           func(n *yaml.Node) { o.Patience = new(r.span(n)) },
+		"throttle":           func(n *yaml.Node) { o.Throttle = new(r.Number(n)) },
+		"tracker":            func(n *yaml.Node) { o.Tracker = r.Keyword(n) },
+		"compression":        func(n *yaml.Node) { o.Compression = r.Keyword(n) },
+		"fill":               func(n *yaml.Node) { o.Fill = r.Keyword(n) },
+		"bandwidth":          func(n *yaml.Node) { o.Bandwidth = r.bandwidth(n) },
+		"reset_connections":  func(n *yaml.Node) { o.ResetConnections = r.Flag(n) },
+		"probation":          func(n *yaml.Node) { o.Probation = r.span(n) },
+		"deadline":           func(n *yaml.Node) { o.Deadline = r.span(n) },
+		"freeze_deadline":    func(n *yaml.Node) { o.FreezeDeadline = r.span(n) },
+	})
+	var err error
+	o.Mode, err = modeWith(o.Mode, fallback)
+	r.Check(at, err)
+	if len(r.Problems) == before {
+		r.Check(at, o.Check())
+	}
+	return o
+}
+
+// span reads a duration. It refuses a bare 0, which would mean the default and not "at once".
+func (r *planReader) span(n *yaml.Node) time.Duration {
+	if r.Word(n) == "0" {
+		r.Fail(n, "0 has no unit: leave it out for the default")
+	}
+	return r.Duration(n)
+}
+
+// moment reads a time, or a day alone. One without a zone is in UTC.
+func (r *planReader) moment(n *yaml.Node) (at time.Time) {
+	plain := yaml.Node{Kind: yaml.ScalarNode, Tag: "!!timestamp", Value: r.Word(n)}
+	if plain.Decode(&at) == nil {
+		return at
+	}
+	at, err := parseDate(plain.Value, time.UTC)
+	r.Check(n, err)
+	return at
+}
+
+func (r *planReader) bandwidth(n *yaml.Node) int64 {
+	size, err := configs.ParseSize(r.Text(n))
+	r.Check(n, err)
+	return limitOf(size)
 }
 
 // word normalises a keyword: lower case, without surrounding space.
 func word[T ~string](text T) T { return T(strings.ToLower(strings.TrimSpace(string(text)))) }
-
-// check refuses invalid options. A duration of zero means the default.
-func (o planOptions) check() error { return o.options().Check() }
-
-func (o planOptions) options() workerapi.MoveOptions {
-	span := func(d *planSpan) time.Duration {
-		if d == nil {
-			return 0
-		}
-		return time.Duration(*d)
-	}
-	out := workerapi.MoveOptions{
-		Policy: word(o.Policy), FinalState: word(o.FinalState), SourceFinalState: word(o.SourceFinalState), MaxRounds: int(o.MaxRounds),
-		Downtime: span(o.Downtime), DowntimeStrict: o.Strict, Patience: (*time.Duration)(o.Patience), Throttle: (*int)(o.Throttle),
-		Tracker: word(o.Tracker), Compression: word(o.Compression), Fill: word(o.Fill), Mode: word(o.Mode),
-		Probation: span(o.Probation), Deadline: span(o.Deadline), FreezeDeadline: span(o.FreezeDeadline), ResetConnections: o.ResetConnections,
-	}
-	if o.Bandwidth != nil {
-		out.Bandwidth = limitOf(configs.Size(*o.Bandwidth))
-	}
-	return out
-}

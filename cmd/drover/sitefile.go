@@ -1,59 +1,17 @@
 package main
 
 import (
-	"errors"
+	"cmp"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v4"
 
+	"drover/cmd/drover/internal/yamldoc"
 	"drover/coordinator/api"
-	"drover/internal/errs"
 	"drover/internal/model/workload"
 )
-
-// siteFile is a site's recovery plan as people write it.
-type siteFile struct {
-	Groups []siteGroup `yaml:"groups"`
-}
-
-type siteGroup struct {
-	Name      string       `yaml:"name"`
-	Workloads []siteMember `yaml:"workloads"`
-	Within    planSpan     `yaml:"within"`
-	OnFailure string       `yaml:"on_failure"`
-}
-
-// siteMember is a workload in a site's plan: a name, optionally with probes.
-type siteMember struct {
-	siteProbes
-	line int
-}
-
-type siteProbes struct {
-	Workload string `yaml:"workload"`
-	TCP      string `yaml:"tcp"`
-	HTTP     string `yaml:"http"`
-	Command  string `yaml:"command"`
-}
-
-var memberKeys = []string{"workload", "tcp", "http", "command"}
-
-func (m *siteMember) UnmarshalYAML(n *yaml.Node) error {
-	m.line = n.Line
-	if n.Kind != yaml.MappingNode {
-		return n.Decode(&m.Workload)
-	}
-	for i := 0; i < len(n.Content); i += 2 { // the decoder is strict only about its own types
-		if key := n.Content[i]; !slices.Contains(memberKeys, key.Value) {
-			return &yaml.LoadErrors{Errors: []*yaml.LoadError{{Mark: yaml.Mark{Line: key.Line}, Message: "there is no key " + key.Value}}}
-		}
-	}
-	return n.Decode(&m.siteProbes)
-}
 
 // isPlan reports whether an argument names a plan file. Workload names contain no dot or slash. set/NAME is a set,
 // unless there is such a file.
@@ -66,49 +24,79 @@ func isPlan(arg string) bool {
 
 // readSite reads a site's recovery plan.
 func (a *app) readSite(file string) ([]api.Group, error) {
-	var f siteFile
-	if err := a.decodePlan(file, "recover", &f); err != nil {
+	text, err := a.planText(file, "recover")
+	if err != nil {
 		return nil, err
 	}
-	bad := func(err error) error {
-		return errs.New(errs.Invalid, "plan %s: %w", file, err).
-			WithNext("drover recover --help shows what a plan looks like")
+	r := siteReader{lines: map[string]int{}}
+	r.Document(text, "a site's plan", yamldoc.Keys{"groups": r.readGroups})
+	switch err := api.CheckSite(r.groups); {
+	case len(r.Problems) > 0:
+	case len(r.groups) == 0:
+		r.Problems = []string{"it has no groups"}
+	case err != nil:
+		r.Problems = []string{err.Error()}
 	}
-	if len(f.Groups) == 0 {
-		return nil, bad(errs.New(errs.Invalid, "it has no groups"))
-	}
-	lines := map[string]int{}
-	var groups []api.Group
-	for i, in := range f.Groups {
-		g := api.Group{Name: in.Name, Within: time.Duration(in.Within), OnFailure: word(in.OnFailure)}
-		if g.Name == "" {
-			g.Name = strconv.Itoa(i + 1)
-		}
-		for _, m := range in.Workloads {
-			asked := m.probing()
-			err := errors.Join(workload.ValidName("service", m.Workload), asked.Check())
-			if first, twice := lines[m.Workload]; twice && err == nil {
-				err = errs.New(errs.Invalid, "%s is in the plan already, in line %d", m.Workload, first)
-			}
-			if err != nil {
-				return nil, bad(errs.New(errs.Invalid, "line %d: %w", m.line, err))
-			}
-			lines[m.Workload] = m.line
-			g.Workloads = append(g.Workloads, api.GroupMember{Workload: m.Workload, Probes: asked.Probes})
-		}
-		groups = append(groups, g)
-	}
-	if err := api.CheckSite(groups); err != nil {
-		return nil, bad(err)
-	}
-	return groups, nil
+	return r.groups, r.Err("plan "+file, "recover")
 }
 
-// probing returns the workload's probes, interpreted like the flags of drover drill.
-func (p siteProbes) probing() api.Probing {
-	given := func(text string) []string {
-		return slices.DeleteFunc([]string{text}, func(s string) bool { return s == "" })
+type siteReader struct {
+	planReader
+	groups []api.Group
+	lines  map[string]int // by workload
+}
+
+func (r *siteReader) readGroups(list *yaml.Node) {
+	for i, at := range r.List(list) {
+		var g api.Group
+		before := len(r.Problems)
+		r.Fields(at, "a group", yamldoc.Keys{
+			"name":       func(n *yaml.Node) { g.Name = r.Word(n) },
+			"workloads":  func(n *yaml.Node) { g.Workloads = r.members(n) },
+			"within":     func(n *yaml.Node) { g.Within = r.span(n) },
+			"on_failure": func(n *yaml.Node) { g.OnFailure = r.Keyword(n) },
+		})
+		g.Name = cmp.Or(g.Name, strconv.Itoa(i+1))
+		if len(r.Problems) == before {
+			r.Check(at, api.CheckSite([]api.Group{g}))
+		}
+		r.groups = append(r.groups, g)
 	}
-	flags := probeFlags{tcp: given(p.TCP), http: given(p.HTTP), command: given(p.Command)}
-	return flags.probing()
+}
+
+// members reads workloads: each is a name, or a mapping with probes as the flags of drover drill take them.
+func (r *siteReader) members(list *yaml.Node) (all []api.GroupMember) {
+	for _, at := range r.List(list) {
+		var name string
+		var flags probeFlags
+		before := len(r.Problems)
+		if r.Resolve(at).Kind == yaml.MappingNode {
+			r.Fields(at, "a service", yamldoc.Keys{
+				"workload": func(n *yaml.Node) { name = r.Word(n) },
+				"tcp":      func(n *yaml.Node) { flags.tcp = r.probe(n) },
+				"http":     func(n *yaml.Node) { flags.http = r.probe(n) },
+				"command":  func(n *yaml.Node) { flags.command = r.probe(n) },
+			})
+		} else {
+			name = r.Word(at)
+		}
+		asked := flags.probing()
+		if len(r.Problems) == before {
+			r.Check(at, cmp.Or(workload.ValidName("service", name), asked.Check()))
+		}
+		if first, twice := r.lines[name]; twice && len(r.Problems) == before {
+			r.Fail(at, "%s is in the plan already, in line %d", name, first)
+		}
+		r.lines[name] = at.Line
+		all = append(all, api.GroupMember{Workload: name, Probes: asked.Probes})
+	}
+	return all
+}
+
+// probe returns the one value of a probe's flag, or none for "".
+func (r *siteReader) probe(n *yaml.Node) []string {
+	if text := r.Word(n); text != "" {
+		return []string{text}
+	}
+	return nil
 }

@@ -315,6 +315,20 @@ func TestAWindowEndsWithoutCordonsAndTheNextOneGoesOn(t *testing.T) {
 	}
 }
 
+func TestAWindowsEndDoesNotCancelADrainMidway(t *testing.T) {
+	w := newModel(t, 3, api.MaintenanceSpec{Window: "03:00-03:05 Europe/Paris"})
+	w.plansTo = ""
+	w.waitsFor(reason.WaitsForPlan)
+	f := w.facts()
+	f.Now = f.Now.Add(time.Hour)
+	for _, midway := range []bool{true, false} {
+		f.Midway = midway
+		if d := Next(w.m(), f); d.CancelPlan == midway {
+			t.Errorf("midway is %v, and it decides %+v", midway, d)
+		}
+	}
+}
+
 func TestWhateverHappensEachHostRunsTheCommandOnce(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		w := newModel(t, 6, api.MaintenanceSpec{AtOnce: rapid.IntRange(1, 6).Draw(t, "by"), Return: rapid.Bool().Draw(t, "return")})

@@ -15,7 +15,8 @@ import (
 func TestADatabaseMovesAndAHostIsDrained(t *testing.T) {
 	share(t, []story{
 		{"database", aDatabaseMovesWithItsFiles},
-		{"drain", aDrainMovesWhatCanMoveAndNamesTheRest},
+		{"drain", aDrainPartsServicesOnlyIfItIsToldTo},
+		{"undone drain", aDrainThatCannotFinishBringsBackWhatHasGone},
 	})
 }
 

@@ -94,7 +94,7 @@ func aPlanIsPausedResumedAndCancelled(t *testing.T, g *ground) {
 	g.nothingLeft(t, 0)
 }
 
-func aDrainMovesWhatCanMoveAndNamesTheRest(t *testing.T, g *ground) {
+func aDrainPartsServicesOnlyIfItIsToldTo(t *testing.T, g *ground) {
 	s := g.start(t, "movable", "alpha", 0, small)
 	g.Do(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/srv/only-here")
 
@@ -102,7 +102,9 @@ func aDrainMovesWhatCanMoveAndNamesTheRest(t *testing.T, g *ground) {
 		t.Errorf("the drain of a host that cannot be emptied does not fail with what stays and why: %s", a)
 	}
 	s.lives(t, "alpha")
-	g.Refuses(t, errs.Failed, []string{"1 move of 2"}, "drain", "alpha", "--split")
+	if a := g.Ask(t, "drain", "alpha", "--split"); !a.Is(errs.Failed) {
+		t.Errorf("a drain that leaves a service does not fail: %s", a)
+	}
 	s.lives(t, "beta")
 
 	g.Refuses(t, errs.Conflict, []string{"alpha"}, "migrate", s.name, "--to", "alpha") // it is cordoned
@@ -111,6 +113,25 @@ func aDrainMovesWhatCanMoveAndNamesTheRest(t *testing.T, g *ground) {
 	s.lives(t, "alpha")
 	g.Do(t, "rm", "--force", "rooted")
 	s.end(t)
+	g.nothingLeft(t, 0)
+}
+
+func aDrainThatCannotFinishBringsBackWhatHasGone(t *testing.T, g *ground) {
+	all := g.several(t, "alpha", 2)
+	g.Do(t, "drain", "alpha", "--max-parallel", "1", "--bandwidth", "3MB", "--compression", "none", "--max-rounds", "1", "--probation", "100ms", "--detach")
+	g.planned(t, "drain-alpha", "moves its first", itemIs(0, "moving"))
+	g.Do(t, "plan", "pause", "drain-alpha")
+	g.planned(t, "drain-alpha", "has moved its first", itemIs(0, "moved"))
+	g.Do(t, "cordon", "beta")
+	g.Do(t, "plan", "resume", "drain-alpha")
+	if p := g.planned(t, "drain-alpha", "has ended", ended); p.State != api.PlanFailed || p.Items[0].State != "moved-back" {
+		t.Errorf("it ended %s: %+v", p.State, p.Items)
+	}
+	g.Do(t, "uncordon", "alpha", "beta")
+	for _, s := range all {
+		s.lives(t, "alpha")
+		s.end(t)
+	}
 	g.nothingLeft(t, 0)
 }
 

@@ -10,11 +10,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Limits of a file.
-const (
-	MaxWorkloads = 10_000
-	maxExpanded  = 64 << 20 // bytes, with aliases and environment files written out
-)
+// MaxWorkloads is how many a file can define.
+const MaxWorkloads = 10_000
 
 // File is what a file defines, in its order.
 type File struct {

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"drover/cmd/drover/internal/yamldoc"
 )
 
 // Secrets are the sources of the values that a file does not hold itself.
@@ -22,23 +24,23 @@ type environment struct {
 // environment returns the variables of the files and then of env, each once. No problem quotes a value.
 func (r *reader) environment(e environment) (all []string) {
 	for _, n := range e.files {
-		path := r.word(n)
+		path := r.Word(n)
 		vars, read := r.envFiles[path]
 		if !read {
 			var err error
 			vars, err = r.secrets.File(path)
-			r.check(n, err)
+			r.Check(n, err)
 			r.envFiles[path] = vars
 		}
 		for _, v := range vars {
-			if !r.spend(len(v)) {
+			if !r.Spend(len(v)) {
 				return nil
 			}
 		}
 		all = append(all, vars...)
 	}
 	if e.vars != nil {
-		all = append(all, r.variables(r.resolve(e.vars))...)
+		all = append(all, r.variables(r.Resolve(e.vars))...)
 	}
 	return LastOfEach(all)
 }
@@ -48,36 +50,36 @@ func (r *reader) environment(e environment) (all []string) {
 func (r *reader) variables(n *yaml.Node) (all []string) {
 	add := func(at *yaml.Node, key, value string, set bool) {
 		if key == "" || strings.ContainsAny(key, "= \t\n\x00") {
-			r.fail(at, "a variable's name is empty, or has = or a space in it")
+			r.Fail(at, "a variable's name is empty, or has = or a space in it")
 			return
 		}
 		if !set {
 			if value, set = r.secrets.Lookup(key); !set {
-				r.fail(at, "%.100s has no value here, and is not set in your environment", key)
+				r.Fail(at, "%.100s has no value here, and is not set in your environment", key)
 			}
 		}
-		if r.spend(len(value)) {
+		if r.Spend(len(value)) {
 			all = append(all, key+"="+value)
 		}
 	}
 	if n.Kind == yaml.MappingNode {
-		for _, p := range r.pairs(n, "env", 0) {
-			value := r.resolve(p.value)
-			add(p.at, p.key, r.text(value), !blank(value))
+		for _, p := range r.Pairs(n, "env") {
+			value := r.Resolve(p.Value)
+			add(p.At, p.Key, r.Text(value), !yamldoc.Blank(value))
 		}
 		return all
 	}
-	for _, item := range r.list(n) {
-		if r.resolve(item).Kind == yaml.MappingNode && hasName(r.resolve(item)) {
+	for _, item := range r.List(n) {
+		if r.Resolve(item).Kind == yaml.MappingNode && hasName(r.Resolve(item)) {
 			var key, value string
-			r.fields(item, "a variable", readers{
-				"name":  func(n *yaml.Node) { key = r.word(n) },
-				"value": func(n *yaml.Node) { value = r.text(n) },
+			r.Fields(item, "a variable", yamldoc.Keys{
+				"name":  func(n *yaml.Node) { key = r.Word(n) },
+				"value": func(n *yaml.Node) { value = r.Text(n) },
 			})
 			add(item, key, value, true)
 			continue
 		}
-		key, value, set := strings.Cut(r.text(item), "=")
+		key, value, set := strings.Cut(r.Text(item), "=")
 		add(item, key, value, set)
 	}
 	return all
