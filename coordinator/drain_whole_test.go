@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/model/labels"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
+	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
 
@@ -100,6 +102,20 @@ func TestAReturnPartsNothingUnasked(t *testing.T) {
 			if want := map[bool]string{false: away, true: "alpha"}[split] + " " + away; c.dbAndSite() != want {
 				t.Errorf("with split %v they are on %s, want %s", split, c.dbAndSite(), want)
 			}
+		}
+	})
+}
+
+func TestADrainAtShutdownSavesWhatItCan(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("db", "alpha")
+		c.run("site", "alpha")
+		c.objectsTo("beta", "site")
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{api.ShutdownLabel: "yes"}}))(t)
+		c.ends(must(c.leader().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), api.ShutdownBegins))(t))
+		if got := c.dbAndSite(); got != "beta alpha" {
+			t.Errorf("they are on %s", got)
 		}
 	})
 }

@@ -85,7 +85,7 @@ func setsByMember(ctx context.Context, c *cluster) map[string]string {
 	all, _ := c.Workloads(ctx)
 	sets := map[string]string{}
 	for _, w := range all {
-		if set := w.Labels[api.SetLabel]; set != "" {
+		if set := w.SetName(); set != "" {
 			sets[w.Name] = set
 		}
 	}

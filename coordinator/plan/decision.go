@@ -43,7 +43,7 @@ type index struct {
 	workloads  map[string]*api.Workload
 	byOwner    map[string][]*api.Workload
 	members    map[string][]*api.Workload // by group, of those that are kept apart
-	sets       map[string][]string        // the members, by api.SetLabel
+	sets       map[string][]string        // the members, by the name of their set
 	migrations map[migration.ID]*api.Migration
 }
 
@@ -61,7 +61,7 @@ func (s State) Indexed() State {
 	for i := range s.Workloads {
 		w := &s.Workloads[i]
 		x.workloads[w.Name], x.byOwner[w.Owner] = w, append(x.byOwner[w.Owner], w)
-		if set := w.Labels[api.SetLabel]; set != "" {
+		if set := w.SetName(); set != "" {
 			x.sets[set] = append(x.sets[set], w.Name)
 		}
 		if s.Groups[w.Group].Apart != "" {

@@ -12,7 +12,7 @@ import (
 
 // otherMembers returns the other members of a workload's set.
 func (x *index) otherMembers(w *api.Workload) []string {
-	return slices.DeleteFunc(slices.Clone(x.sets[w.Labels[api.SetLabel]]), func(name string) bool { return name == w.Name })
+	return slices.DeleteFunc(slices.Clone(x.sets[w.SetName()]), func(name string) bool { return name == w.Name })
 }
 
 // Mates returns the workloads that a move of the named one would take along, as far as is known: the members of its set on

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 
@@ -113,16 +112,12 @@ func (ps *Plans) examine(ctx context.Context, r *rehearsal, req api.MigrateReque
 	r.warnings[move] = warningsOfSet(req.Workload, exam.Findings)
 }
 
-// warningsOfSet returns the warnings among a set's findings, each for the member that it is about. One that several
-// members share is returned once.
-func warningsOfSet(first string, all []workerapi.Finding) (warnings []api.Warning) {
-	for _, w := range api.WarningsOf(first, all) {
-		if w.Member != "" {
-			w.Workload, w.Detail, w.Member = w.Member, strings.TrimPrefix(w.Detail, w.Member+": "), ""
-		}
-		if !slices.ContainsFunc(warnings, func(said api.Warning) bool { return said.Finding == w.Finding }) {
-			warnings = append(warnings, w)
-		}
+// warningsOfSet returns the warnings among a set's findings, each for the first member that it is about.
+func warningsOfSet(first string, all []workerapi.Finding) []api.Warning {
+	warnings := api.WarningsOf(first, all)
+	for i, w := range warnings {
+		warnings[i].Workload, warnings[i].Member = cmp.Or(w.Member, first), ""
+		warnings[i].Detail = strings.TrimPrefix(w.Detail, w.Member+": ")
 	}
 	return warnings
 }

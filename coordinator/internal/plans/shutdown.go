@@ -52,7 +52,7 @@ func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
 		return err
 	}
 	leave := workerapi.MoveOptions{Clients: workerapi.LeaveClients} // a service that stayed would lose them too
-	spec := plan.Drain(api.DrainRequest{Host: h.Name, Options: leave})
+	spec := plan.Drain(api.DrainRequest{Host: h.Name, Options: leave, Split: true}) // what stays dies with the host
 	spec.Name = shutdownPlan(h.Name)
 	p, err := ps.put(ctx, spec)
 	switch {

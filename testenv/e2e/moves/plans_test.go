@@ -39,7 +39,7 @@ func (g *ground) planned(t *testing.T, name, what string, wanted func(api.Plan) 
 func ended(p api.Plan) bool { return !p.Ended.IsZero() }
 
 func itemIs(n int, state string) func(api.Plan) bool {
-	return func(p api.Plan) bool { return p.Items[n].State == state }
+	return func(p api.Plan) bool { return n < len(p.Items) && p.Items[n].State == state }
 }
 
 func (g *ground) several(t *testing.T, on string, n int) (all []*service) {
