@@ -51,7 +51,7 @@ func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
 	if err := ps.node.Record(ctx, record.HostShutdown{Name: h.Name}); err != nil {
 		return err
 	}
-	leave := workerapi.MoveOptions{Clients: workerapi.LeaveClients} // a service that stayed would lose them too
+	leave := workerapi.MoveOptions{Clients: workerapi.LeaveClients}                 // a service that stayed would lose them too
 	spec := plan.Drain(api.DrainRequest{Host: h.Name, Options: leave, Split: true}) // what stays dies with the host
 	spec.Name = shutdownPlan(h.Name)
 	p, err := ps.put(ctx, spec)
