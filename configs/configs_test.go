@@ -254,3 +254,16 @@ func written(t *testing.T, text string) string {
 	}
 	return file
 }
+
+func TestTheFlagForAnIdentityTakesARelativePath(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	flags := pflag.NewFlagSet("client", pflag.ContinueOnError)
+	Flags(flags, new(DefaultClient()))
+	if err := flags.Parse([]string{"--identity", "watcher"}); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := LoadClient("", flags); err != nil || c.Identity != filepath.Join(dir, "watcher") {
+		t.Errorf("got %q, %v", c.Identity, err)
+	}
+}

@@ -31,8 +31,23 @@ func LoadCoordinator(file string, flags *pflag.FlagSet) (Coordinator, error) {
 // LoadClient is like LoadWorker, for an operator's commands.
 func LoadClient(file string, flags *pflag.FlagSet) (Client, error) {
 	c := DefaultClient()
+	if err := makeAbsolute(flags, "identity"); err != nil {
+		return c, err
+	}
 	err := load(&c, file, flags)
 	return c, err
+}
+
+// makeAbsolute resolves the path in a flag, if it was given. Unlike one in a file, it is relative to the working directory.
+func makeAbsolute(flags *pflag.FlagSet, name string) error {
+	if flags == nil || !flags.Changed(name) || flags.Lookup(name).Value.String() == "" {
+		return nil
+	}
+	path, err := filepath.Abs(flags.Lookup(name).Value.String())
+	if err != nil {
+		return errs.New(errs.Invalid, "--%s: %w", name, err)
+	}
+	return flags.Set(name, path)
 }
 
 type validated interface{ Validate() error }

@@ -2,11 +2,13 @@ package views
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"strings"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
 
@@ -25,6 +27,10 @@ func Output(ctx context.Context, c api.Coordinator, workload string, lines int) 
 	defer cancel()
 	var last tail
 	err := c.Logs(ctx, workload, workerapi.LogOptions{Tail: lines}, &last)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = errs.New(errs.Unavailable, "the host of %s has not sent its log within %s", workload, outputWithin).
+			WithNext("drover show %s says whether its host answers", workload)
+	}
 	return strings.ToValidUTF8(strings.ReplaceAll(colours.ReplaceAllString(string(last), ""), "\r\n", "\n"), "\uFFFD"), err
 }
 

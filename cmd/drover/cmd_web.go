@@ -31,7 +31,6 @@ func (a *app) cmdWeb() *cobra.Command {
 		defer l.Close()
 		return a.watchCluster(cmd, func(ctx context.Context, c *views.Cluster, cfg configs.Client) error {
 			o.Moves = (&moveFlags{flags: cmd.Flags()}).options(cfg.Migrate)
-			o.Orders = webOrders{c.Finder}
 			s, err := web.New(c, o)
 			if err != nil {
 				return err

@@ -36,15 +36,7 @@ func (p *probeFlags) probing() api.Probing {
 		out.Probes = append(out.Probes, workerapi.Probe{HTTP: strings.TrimPrefix(at, "http://")})
 	}
 	for _, text := range p.command {
-		out.Probes = append(out.Probes, workerapi.Probe{Command: shellWords(text)})
+		out.Probes = append(out.Probes, api.CommandProbe(text))
 	}
 	return out
-}
-
-// shellWords splits a command at spaces, or wraps it in a shell if it uses other shell syntax.
-func shellWords(text string) []string {
-	if words := strings.Fields(text); len(words) == 0 || !strings.ContainsAny(text, "|&;<>()$`\\\"'*?[#~=%!{\n") {
-		return words
-	}
-	return []string{"sh", "-c", text}
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -22,6 +23,15 @@ const (
 type Probing struct {
 	Probes []workerapi.Probe `json:"probes,omitempty"`    // if empty, a drill probes the listening ports
 	Within time.Duration     `json:"within_ns,omitempty"` // for all probes to pass; 0 is 30 s
+}
+
+// CommandProbe returns the probe that runs a command line: split at spaces, or in a shell if it has other shell syntax.
+func CommandProbe(line string) workerapi.Probe {
+	words := strings.Fields(line)
+	if len(words) > 0 && strings.ContainsAny(line, "|&;<>()$`\\\"'*?[#~=%!{\n") {
+		words = []string{"sh", "-c", line}
+	}
+	return workerapi.Probe{Command: words}
 }
 
 // Check validates the settings, independently of any workload.

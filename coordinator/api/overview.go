@@ -22,13 +22,13 @@ type OverviewQuery struct {
 	Rows int `json:"rows,omitempty"`
 	// Offset is the number of matching hosts, and of matching workloads, to skip.
 	Offset int `json:"offset,omitempty"`
-	// Match keeps the rows whose host, workload or plan name contains this string.
+	// Match keeps the rows whose host, workload or plan name contains this string, in either case.
 	Match     string `json:"match,omitempty"`
 	Host      string `json:"host,omitempty"`      // keeps that host, its workloads, and moves from and to it
 	Protected bool   `json:"protected,omitempty"` // keeps only the protected ones of the workloads
 	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
-	// Ends adds to Overview.Audit the events that no user requested: ends and restarts of trees, and automatic
-	// recoveries.
+	// Ends adds to Overview.Audit the events that no user requested: ends and restarts of trees, automatic
+	// recoveries, and the ends of plans and maintenances. It also asks for Overview.Silences.
 	Ends bool `json:"ends,omitempty"`
 	// Sets asks for one row for the members of a set on a host, and one for their moves. Such rows have Members.
 	Sets bool `json:"sets,omitempty"`
@@ -57,9 +57,20 @@ type Overview struct {
 	Moves []MoveRow    `json:"moves"`
 	Plans []PlanRow    `json:"plans"`
 	Audit []AuditEntry `json:"audit,omitempty"` // what people did, newest first
+	// Silences are those that have ended while the present leader led, the oldest first. It remembers the latest few hundred.
+	Silences []Silence `json:"silences,omitempty"`
+	// Caller is who has asked, in the form of AuditEntry.By. It is "" if that is not known.
+	Caller string `json:"caller,omitempty"`
 	// Matched counts all rows that match the query. The lists may hold fewer.
 	Matched RowCounts `json:"matched"`
 	Details *Details  `json:"details,omitempty"` // see OverviewQuery.About
+}
+
+// Silence is a time in which a host sent no heartbeat.
+type Silence struct {
+	Host  string    `json:"host"`
+	From  time.Time `json:"from"`
+	Until time.Time `json:"until"`
 }
 
 // RowCounts has a number for each list of an overview.
@@ -95,9 +106,10 @@ type HostRow struct {
 	MemoryTotal int64           `json:"memory_total"`
 	MemoryFree  int64           `json:"memory_free"`
 	DiskFree    int64           `json:"disk_free"`
-	Workloads   int             `json:"workloads"`     // that have not ended
-	In          int             `json:"in,omitempty"`  // moves under way to it
-	Out         int             `json:"out,omitempty"` // and from it
+	Workloads   int             `json:"workloads"`      // that have not ended
+	In          int             `json:"in,omitempty"`   // moves under way to it
+	Out         int             `json:"out,omitempty"`  // and from it
+	Away        int             `json:"away,omitempty"` // workloads that drains took from it, and that can return
 	Booted      time.Time       `json:"booted,omitzero"`
 	Reasons     []reason.Reason `json:"reasons,omitempty"`
 }
@@ -191,4 +203,25 @@ type AuditEntry struct {
 	On    string    `json:"on,omitempty"`
 	// End is set if the entry is the first to tell how a tree of the workload has ended.
 	End *workload.End `json:"end,omitempty"`
+	// Effect tells changes of the same kind apart. About is the maintenance, or the workload's set, that the change belongs
+	// to. Entries from before protocol 10 have neither.
+	Effect Effect  `json:"effect,omitempty"`
+	About  Subject `json:"about,omitzero"`
 }
+
+// Effect is what a change has done to its subject, where its kind leaves that open.
+type Effect string
+
+// EffectOn and EffectOff are those of a cordon, a protection, a shutdown and a person's access. The others are those of
+// plans and maintenances.
+const (
+	EffectOn        Effect = "on"
+	EffectOff       Effect = "off"
+	EffectPaused    Effect = "paused"
+	EffectResumed   Effect = "resumed"
+	EffectRepeated  Effect = "repeated" // resumed, and a host runs the command again
+	EffectSkipped   Effect = "skipped"  // resumed without a host
+	EffectCancelled Effect = "cancelled"
+	EffectFailed    Effect = "failed"
+	EffectDone      Effect = "done"
+)

@@ -2,6 +2,7 @@ package maintain
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -210,6 +211,16 @@ func (d *decider) names(indexes []int) (names []string) {
 		names = append(names, d.m.Hosts[i].Name)
 	}
 	return names
+}
+
+var innerPlan = regexp.MustCompile(`^(.+)-(?:drain|return)-\d+$`)
+
+// OwnerOf returns the name of the maintenance that would give one of its plans this name, or "".
+func OwnerOf(plan string) string {
+	if parts := innerPlan.FindStringSubmatch(plan); parts != nil {
+		return parts[1]
+	}
+	return ""
 }
 
 // newName returns a name for a plan or an order that no other step gives.

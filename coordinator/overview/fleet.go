@@ -26,6 +26,7 @@ type Source struct {
 	Plan         func(api.Plan) api.Plan
 	Maintenances []api.Maintenance
 	Groups       []api.WorkloadGroup
+	Silences     []api.Silence
 }
 
 // Fleet is a snapshot of the whole fleet. It is immutable, so any number of queries can share it.
@@ -42,6 +43,7 @@ type Fleet struct {
 	moves     []api.MoveRow
 	plans     []api.PlanRow
 	audit     []record.Entry
+	silences  []api.Silence
 
 	setWorkloads []api.WorkloadRow // with one row for each set
 	setMoves     []api.MoveRow
@@ -51,7 +53,7 @@ type Fleet struct {
 
 // New takes a snapshot of the fleet.
 func New(s Source) *Fleet {
-	f := &Fleet{Time: s.Now, audit: s.Record.Audit, totals: api.Totals{
+	f := &Fleet{Time: s.Now, audit: s.Record.Audit, silences: s.Silences, totals: api.Totals{
 		Hosts: map[string]int{}, Workloads: map[workload.State]int{}, Moves: map[migration.Phase]int{},
 		Plans: map[api.PlanState]int{},
 	}}
@@ -124,13 +126,14 @@ func (f *Fleet) addHosts(s Source) {
 			out[m.Source]++
 		}
 	}
+	away := drainedAway(s.Record)
 	f.hosts = make([]api.HostRow, 0, len(s.Record.Hosts))
 	for _, name := range slices.Sorted(maps.Keys(s.Record.Hosts)) {
 		h := s.Host(s.Record.Hosts[name])
 		row := api.HostRow{
 			Name: name, State: h.State, Cordoned: h.Cordoned, LastSeen: h.LastSeen, Version: h.Facts.Version,
 			CPUs: h.Facts.CPUs, Load1: h.Facts.Load1, MemoryTotal: h.Facts.MemoryTotal, MemoryFree: h.Facts.MemoryFree,
-			DiskFree: h.Facts.DiskFree, In: in[name], Out: out[name], Reasons: h.Reasons, Booted: h.Facts.Booted,
+			DiskFree: h.Facts.DiskFree, In: in[name], Out: out[name], Away: away[name], Reasons: h.Reasons, Booted: h.Facts.Booted,
 		}
 		for _, owned := range s.Record.Owned(name) {
 			if !s.Record.Workloads[owned].Ended() {
@@ -146,6 +149,19 @@ func (f *Fleet) addHosts(s Source) {
 		f.Problems = append(f.Problems, hostProblems(row, maintained[name] != "", s.Now)...)
 	}
 	sortWorstFirst(f.hosts, s.Now, func(h *api.HostRow) []reason.Reason { return h.Reasons })
+}
+
+// drainedAway counts, by host, the living workloads that drains took from it.
+func drainedAway(s *record.State) map[string]int {
+	away := map[string]int{}
+	for _, w := range s.Workloads {
+		for _, host := range w.Drained {
+			if w.Active() && host != w.Owner {
+				away[host]++
+			}
+		}
+	}
+	return away
 }
 
 func (f *Fleet) addWorkloads(s Source) {
@@ -255,8 +271,9 @@ func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute
 	for i, c := range o.Health.Checks {
 		o.Health.Checks[i].Problems = c.Problems[:min(uint(c.Count), most)]
 	}
+	match := strings.ToLower(q.Match)
 	named := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, q.Match) })
+		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(strings.ToLower(name), match) })
 	}
 	on := func(hosts ...string) bool { return q.Host == "" || slices.Contains(hosts, q.Host) }
 	o.Hosts, o.Matched.Hosts = page(f.hosts, q.Offset, most, func(h *api.HostRow) bool {
@@ -283,13 +300,26 @@ func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute
 		if e.What == record.TypeMaintenancePut { // its command may hold secrets
 			e.On, _, _ = strings.Cut(e.On, ":")
 		}
-		happened := q.Ends && (e.End != nil || e.What == record.TypeWorkloadRestarted || e.What == record.TypeWorkloadRecover)
-		if !happened && !strings.HasPrefix(e.By, pki.RoleOperator+":") || !named(e.By, e.On) {
-			continue
+		isAsked := strings.HasPrefix(e.By, pki.RoleOperator+":") || q.Ends && isEvent(e)
+		if isAsked && named(e.By, e.On) {
+			o.Audit = append(o.Audit, api.AuditEntry{
+				Index: e.Index, Time: e.Time, By: e.By, What: string(e.What), On: e.On, End: e.End, Effect: e.Effect, About: e.About,
+			})
 		}
-		o.Audit = append(o.Audit, api.AuditEntry{Index: e.Index, Time: e.Time, By: e.By, What: string(e.What), On: e.On, End: e.End})
+	}
+	if q.Ends {
+		o.Silences = f.silences
 	}
 	return o
+}
+
+// isEvent reports whether an entry matters to people although nobody has asked for it.
+func isEvent(e record.Entry) bool {
+	switch e.What {
+	case record.TypeWorkloadRestarted, record.TypeWorkloadRecover, record.TypeWorkloadStarted, record.TypeWorkloadReturn:
+		return true
+	}
+	return e.End != nil || e.Effect == api.EffectFailed || e.Effect == api.EffectDone
 }
 
 // page returns some of the rows that match, and how many match.

@@ -9,7 +9,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/reason"
-	"drover/internal/model/workload"
 	"drover/internal/protocol"
 )
 
@@ -228,7 +227,7 @@ func (s *State) Apply(index uint64, c Command) error {
 	if err := s.sparesHostsOut(change); err != nil {
 		return err
 	}
-	end := s.newEnd(change)
+	entry := s.auditEntry(index, c, change)
 	if err := change.apply(s, meta{index: index, term: c.Term, time: c.Time, by: c.By}); err != nil {
 		return err
 	}
@@ -237,26 +236,8 @@ func (s *State) Apply(index uint64, c Command) error {
 	if c.Type == TypeOperationPut { // operations have a history of their own
 		return nil
 	}
-	s.Audit = ring(s.Audit, Entry{Index: index, Time: c.Time, By: c.By, What: c.Type, On: change.subject(), End: end}, maxAudit)
+	s.Audit = ring(s.Audit, entry, maxAudit)
 	return nil
-}
-
-// newEnd returns the tree exit that a change reports, for the audit trail. It returns nil if there is none, if the exit
-// is already recorded, or if the record's format is too old to store it.
-func (s *State) newEnd(change Change) (end *workload.End) {
-	switch c := change.(type) {
-	case WorkloadExited:
-		end = c.End
-	case WorkloadRestarted:
-		end = &c.Last
-	}
-	if end == nil || !s.auditsEnds() {
-		return nil
-	}
-	if w := s.Workloads[change.subject()]; end.Same(w.End) || end.Same(w.Last) {
-		return nil
-	}
-	return end
 }
 
 // ring appends v and drops the oldest beyond limit, without changing what earlier views of list see.

@@ -314,17 +314,6 @@ type Token struct {
 	UsedKey string    `json:"used_key,omitempty"`
 }
 
-// Entry is one line of the audit trail.
-type Entry struct {
-	Index uint64    `json:"index"`
-	Time  time.Time `json:"time"`
-	By    string    `json:"by,omitempty"`
-	What  Type      `json:"what"`
-	On    string    `json:"on,omitempty"`
-	// End is api.AuditEntry.End.
-	End *workload.End `json:"end,omitempty"`
-}
-
 // New returns an empty record.
 func New() *State {
 	s := &State{}

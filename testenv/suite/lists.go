@@ -117,7 +117,7 @@ var slowTests = testList{
 		"TestHeldOutputGoesOnAfterAnOldKeeper",
 		"TestKeepersOfOldReleases",
 	},
-	"testenv/e2e/watching": {"TestThePageTakesAWorkloadThroughItsLife"},
+	"testenv/e2e/watching": {"TestThePageFinishesWhatItStarts", "TestThePageTakesAWorkloadThroughItsLife"},
 	"testenv/install": {
 		"TestTheManualLeadsOutOfDrover",
 		"TestTheManualLeadsThroughPatchDay",

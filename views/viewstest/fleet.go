@@ -83,7 +83,7 @@ func Pages() []string {
 	return []string{
 		"", "health", "hosts", "host/node-1", "workloads", "workload/postgres-10", "migrations", "migration/m-1", "plans",
 		"plan/drain-node-1", "maintenance/kernel", "points", "drills", "activity", "networks", "logs/postgres-10", "unmanaged/node-1",
-		"set/shop",
+		"set/shop", "operation/op-1",
 	}
 }
 
@@ -225,9 +225,11 @@ func (f *Fleet) Plan(context.Context, string) (p api.Plan, _ error) {
 
 // Maintenances implements api.Coordinator.
 func (f *Fleet) Maintenances(context.Context) ([]api.Maintenance, error) {
-	return []api.Maintenance{{Spec: api.MaintenanceSpec{Name: "kernel"}, Hosts: []api.MaintainedHost{
+	spec := api.MaintenanceSpec{Name: "kernel", Command: "apt-get -y upgrade", AtOnce: 1}
+	failed := workerapi.CommandState{Exit: 100, Output: "E: " + f.text}
+	return []api.Maintenance{{Spec: spec, State: api.PlanFailed, Hosts: []api.MaintainedHost{
 		{Name: "node-2", Step: api.StepDone, Wave: 1, Took: 94 * time.Second},
-		{Name: "node-3", Step: api.StepFailed, Wave: 2, Why: f.reasons("command-failed")[0], Command: workerapi.CommandState{Output: "E: " + f.text}},
+		{Name: "node-3", Step: api.StepFailed, Wave: 2, Why: f.reasons("command-failed")[0], Order: "kernel-1", Command: failed},
 	}}}, nil
 }
 

@@ -3,12 +3,14 @@ package web
 import (
 	"context"
 	"fmt"
-	"io"
+	"net/url"
 	"slices"
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 )
 
 // candidate is what is adopted as one: a service, or the members of a set.
@@ -27,6 +29,15 @@ func (c candidate) Key() string {
 	return strings.Join(parts, " ")
 }
 
+// IsChosen reports whether a form has chosen one of the services. Some that it has chosen with them may be adopted by now.
+func (c candidate) IsChosen(form url.Values) bool {
+	if len(form) == 0 {
+		return true
+	}
+	chosen := strings.Fields(strings.Join(form["service"], " "))
+	return slices.ContainsFunc(strings.Fields(c.Key()), func(part string) bool { return slices.Contains(chosen, part) })
+}
+
 // discovery divides a host's unmanaged services as drover adopt --all does.
 type discovery struct {
 	Candidates []candidate
@@ -34,7 +45,7 @@ type discovery struct {
 }
 
 func discover(ctx context.Context, o order) (*discovery, error) {
-	all, err := o.Discover(ctx, api.UnmanagedQuery{Hosts: []string{o.name}})
+	all, err := o.Discover(ctx, api.UnmanagedQuery{Hosts: []string{o.on.Name}})
 	d := &discovery{}
 	for _, u := range all {
 		if u.Unknown != "" {
@@ -42,7 +53,7 @@ func discover(ctx context.Context, o order) (*discovery, error) {
 		}
 		for _, s := range u.Services {
 			switch i := slices.IndexFunc(d.Candidates, func(c candidate) bool { return c.Set == s.Set }); {
-			case s.Spec == nil || s.Kept:
+			case !s.Adoptable():
 				d.Others = append(d.Others, s)
 			case s.Set != "" && i >= 0:
 				d.Candidates[i].Services = append(d.Candidates[i].Services, s)
@@ -54,30 +65,42 @@ func discover(ctx context.Context, o order) (*discovery, error) {
 	return d, err
 }
 
-// adopt adopts what the form has chosen. It adopts nothing if a choice has changed since, or an address is invalid.
-func adopt(ctx context.Context, o order, orders orders, notes io.Writer) error {
+func askAdopt(ctx context.Context, o order, q *question) (err error) {
+	q.Found, err = discover(ctx, o)
+	return err
+}
+
+// adopt adopts what the form has chosen. It adopts nothing if a choice has changed since.
+func adopt(ctx context.Context, o order) (string, error) {
 	keys := slices.Compact(slices.Sorted(slices.Values(o.form["service"])))
 	if len(keys) == 0 {
-		return errs.New(errs.Invalid, "no service is chosen")
+		return "", errs.New(errs.Invalid, "no service is chosen")
 	}
-	fmt.Fprintln(notes, "examining the services of", o.name)
 	d, err := discover(ctx, o)
 	if err != nil {
-		return err
+		return "", err
 	}
-	chosen := api.Unmanaged{Host: o.name, Services: d.Others}
+	chosen := api.Unmanaged{Host: o.on.Name, Services: d.Others}
 	for _, key := range keys {
 		i := slices.IndexFunc(d.Candidates, func(c candidate) bool { return c.Key() == key })
 		if i < 0 {
-			return errs.New(errs.Conflict, "the unmanaged services of %s have changed, and nothing was adopted", o.name).WithNext("choose again")
+			return "", errs.New(errs.Conflict, "the unmanaged services of %s have changed since the form was shown", o.on.Name).WithNext("choose again")
 		}
 		for _, s := range d.Candidates[i].Services {
 			s.Spec.Address = o.field("address-" + s.Spec.Name)
-			if err := s.Spec.Validate(); err != nil {
-				return err
-			}
 			chosen.Services = append(chosen.Services, s)
 		}
 	}
-	return orders.Adopt(ctx, chosen, notes)
+	adoptions := operation.Adoptions([]api.Unmanaged{chosen}, api.RunRequest{}, workload.MoveCold)
+	return o.submit(ctx, api.OperationRequest{Verb: api.VerbAdopt, Adopt: adoptions})
+}
+
+func askPrepare(ctx context.Context, o order, q *question) error {
+	q.Missing = &api.Preparation{}
+	return o.Prepare(ctx, o.on.Name, api.PrepareRequest{DryRun: true}, func(now api.Preparation) error {
+		if now.Doing == "" {
+			*q.Missing = now
+		}
+		return nil
+	})
 }

@@ -102,8 +102,11 @@ func pauseSteps(m api.Migration) (steps []pauseStep) {
 				continue
 			}
 			step := pauseStep{s.Name, "on " + host, tone, s.Took, "0", percent(max(s.Took, whole/200), whole)}
-			if s.Concurrent {
+			switch {
+			case s.Concurrent:
 				step.Note += ", during the dump"
+			case s.Name == workerapi.OtherMembers:
+				step.Note += ", waiting for the rest of its set"
 			}
 			steps = append(steps, step)
 		}
@@ -201,9 +204,5 @@ func planSegments(p api.PlanRow) []segment {
 }
 
 func memorySegments(h api.HostRow) []segment {
-	s := segment{"busy", "0", percent(h.MemoryTotal-h.MemoryFree, h.MemoryTotal)}
-	if h.State != "up" {
-		s.Tone = "idle"
-	}
-	return []segment{s}
+	return []segment{{"busy", "0", percent(h.MemoryTotal-h.MemoryFree, h.MemoryTotal)}}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -23,7 +22,7 @@ type route struct {
 }
 
 var routes = []route{
-	{"{$}", "overview", "./", "Overview", func(p *page) { p.Query = api.OverviewQuery{Rows: 48, Sets: true} }, nil},
+	{"{$}", "overview", "./", "Overview", func(p *page) { p.Query = api.OverviewQuery{Rows: 48, Sets: true} }, readOverview},
 	{"health", "health", "health", "Health", func(p *page) { p.Query.Rows = 20 }, nil},
 	{"hosts", "hosts", "hosts", "Hosts", nil, nil},
 	{"host/{name}", "host", "hosts", "Host", func(p *page) { p.Query.Host = p.Name }, readHost},
@@ -34,9 +33,10 @@ var routes = []route{
 	{"logs/{name}", "logs", "workloads", "Log of", oneRow, readOutput},
 	{"migrations", "migrations", "migrations", "Moves", upToPage, cutToPage},
 	{"migration/{name}", "migration", "migrations", "Move", oneRow, readMigration},
-	{"plans", "plans", "plans", "Plans", upToPage, cutToPage},
+	{"plans", "plans", "plans", "Plans", nil, readPlans},
 	{"plan/{name}", "plan", "plans", "Plan", byName, readPlan},
 	{"maintenance/{name}", "maintenance", "plans", "Maintenance", byName, readMaintenance},
+	{"operation/{name}", "operation", "activity", "Operation", oneRow, readOperation},
 	{"points", "points", "points", "Restore points", func(p *page) { p.Query.Protected, p.Query.Sets = true, false }, nil},
 	{"drills", "drills", "drills", "Drills", oneRow, readDrills},
 	{"activity", "activity", "activity", "Activity", withAudit, readActivity},
@@ -46,12 +46,37 @@ var routes = []route{
 func oneRow(p *page) { p.Query.Rows = 1 }
 func byName(p *page) { p.Query.Match = p.Name }
 
-// upToPage and cutToPage page through moves and plans, which an overview lists only from their first row.
+// upToPage and cutToPage page through moves, which an overview lists only from their first row.
 func upToPage(p *page) { p.Query.Rows += p.Query.Offset }
 
 func cutToPage(_ context.Context, _ api.Calls, p *page) (any, error) {
-	p.Plans, p.Moves = window(p, p.Plans), window(p, p.Moves)
+	p.Moves = window(p, p.Moves)
 	return nil, nil
+}
+
+func readOverview(ctx context.Context, _ api.Calls, p *page) (any, error) {
+	return nil, readOpenOperations(ctx, p)
+}
+
+// forgetUnmeasured clears the figures of silent hosts and their workloads. The last ones would pass for present ones.
+func forgetUnmeasured(o *api.Overview) {
+	for i, h := range o.Hosts {
+		if h.State != "up" {
+			h.CPUs, h.Load1, h.MemoryFree, h.MemoryTotal, h.DiskFree = 0, 0, 0, 0, 0
+			o.Hosts[i] = h
+		}
+	}
+	forget := func(rows []api.WorkloadRow) {
+		for i, w := range rows {
+			if w.State == workload.Silent {
+				rows[i].Memory, rows[i].CPU = 0, 0
+			}
+		}
+	}
+	forget(o.Workloads)
+	if o.Details != nil {
+		forget(o.Details.Members)
+	}
 }
 
 // menuEntry is a section of the page.
@@ -72,7 +97,7 @@ func menu() (all []menuEntry) {
 // window returns the page's part of a list that the coordinator sends whole. It slows the refresh down for a long one.
 func window[T any](p *page, all []T) []T {
 	p.Every = min(1+len(all)/500, 10)
-	return first(pageRows, all[min(p.Query.Offset, len(all)):])
+	return first(pageRows, all[min(p.Offset, len(all)):])
 }
 
 func first[T any](n int, all []T) []T { return all[:min(n, len(all))] }
@@ -84,6 +109,7 @@ func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		forgetUnmeasured(&o)
 		hosts = o.Hosts
 	}
 	if len(hosts) == 0 {
@@ -102,7 +128,27 @@ func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 			return append(all, d.Unmanaged)[0]
 		})
 	}
-	return d, nil
+	p.Buttons = hostButtons(p, d.HostRow)
+	return d, readOpenOperations(ctx, p, api.Subject{Kind: api.KindHost, Name: p.Name})
+}
+
+func hostButtons(p *page, h api.HostRow) []button {
+	isUp := h.State == "up"
+	hasLost := slices.ContainsFunc(p.Workloads, func(w api.WorkloadRow) bool { return isGone(w.State) && !w.Point.IsZero() })
+	buttons := p.Offer(api.KindHost, h.Name, fitting(map[string]bool{
+		"cordon":   !h.Cordoned,
+		"uncordon": h.Cordoned,
+		"drain":    isUp,
+		"return":   isUp && (h.Away > 0 || h.Cordoned),
+		"prepare":  isUp,
+		"recover":  !isUp || hasLost,
+	})...)
+	for _, b := range p.Offer(api.KindCluster, "hosts", "maintain") {
+		if isUp {
+			buttons = append(buttons, button{b.Path + "?host=" + h.Name, b.Label})
+		}
+	}
+	return buttons
 }
 
 type hostDetail struct {
@@ -144,9 +190,17 @@ func readWorkload(ctx context.Context, c api.Calls, p *page) (any, error) {
 	for _, m := range first(20, moves) {
 		p.Moves = append(p.Moves, moveRow(m))
 	}
+	if w.Status.State == workload.Silent {
+		w.Status.Pid, w.Status.RSS, w.Status.Processes = 0, 0, 0
+	}
+	p.Buttons = p.Offer(api.KindWorkload, w.Name, workloadActions(w)...)
+	err = readOpenOperations(ctx, p, api.Subject{Kind: api.KindWorkload, Name: w.Name}, api.Subject{Kind: api.KindSet, Name: w.SetName()})
+	if err != nil {
+		return nil, err
+	}
 	drills, err := c.Drills(ctx, p.Name)
 	logs := latestLogs(ctx, c, p, api.WorkloadRow{Name: w.Name, State: w.Status.State, End: w.Status.End})
-	return workloadDetail{w, first(10, drillRows(drills, func(name string) bool { return name == p.Name })), w.Labels[api.SetLabel], logs}, err
+	return workloadDetail{w, first(10, drillRows(drills, func(name string) bool { return name == p.Name })), w.SetName(), logs}, err
 }
 
 // moveRow returns as much of a migration as the table of moves shows.
@@ -184,6 +238,9 @@ func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 	}
 	d := migrationDetail{Migration: m, Row: moveRow(m), Steps: pauseSteps(m), Phases: phaseBars(m, p.Time), Rounds: roundBars(m)}
 	d.Warnings = api.WarningsOf(m.Workload, m.Findings)
+	if !m.Phase.Decided() {
+		p.Buttons = p.Offer(api.KindMigration, p.Name, "abort")
+	}
 	for _, id := range m.With {
 		if other, err := c.Migration(ctx, id); err == nil { // the record may have forgotten it
 			d.Members, d.Warnings = append(d.Members, moveRow(other)), append(d.Warnings, api.WarningsOf(other.Workload, other.Findings)...)
@@ -192,7 +249,7 @@ func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 	if len(d.Members) > 0 {
 		w, _ := c.Workload(ctx, m.Workload) // it may have been removed
 		d.Row, d.Members = d.Row.Join(d.Members...), append(d.Members, d.Row)
-		d.Row.Set, d.Warnings = w.Labels[api.SetLabel], withoutRepeats(d.Warnings)
+		d.Row.Set, d.Warnings = w.SetName(), withoutRepeats(d.Warnings)
 		slices.SortFunc(d.Members, func(a, b api.MoveRow) int { return strings.Compare(a.Workload, b.Workload) })
 	}
 	return d, nil
@@ -209,68 +266,15 @@ func withoutRepeats(all []api.Warning) (some []api.Warning) {
 	return some
 }
 
-type planDetail[Item any] struct {
-	api.PlanRow
-	Rows     []Item
-	Total    int // of rows
-	Warnings []api.Warning
-}
-
-// planRow returns the overview's row of the plan that a page is about.
-func planRow(ctx context.Context, c api.Calls, p *page, kind api.Kind) (api.PlanRow, error) {
-	plans := p.Plans
-	if len(plans) < p.Matched.Plans {
-		o, err := c.Overview(ctx, api.OverviewQuery{Rows: p.Matched.Plans, Match: p.Name})
-		if err != nil {
-			return api.PlanRow{}, err
-		}
-		plans = o.Plans
-	}
-	for _, row := range plans {
-		if row.Kind == kind && row.Name == p.Name {
-			return row, nil
-		}
-	}
-	return api.PlanRow{}, errs.New(errs.NotFound, "no %s is called %.100q", kind, p.Name)
-}
-
-func readPlan(ctx context.Context, c api.Calls, p *page) (any, error) {
-	plan, err := c.Plan(ctx, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	row, err := planRow(ctx, c, p, api.KindPlan)
-	if errs.KindOf(err) == errs.NotFound { // it is newer than the overview
-		row, err = api.PlanRow{Name: p.Name, Kind: api.KindPlan, State: plan.State, By: plan.By, Items: len(plan.Items)}, nil
-	}
-	rank := func(r api.PlanResult) int {
-		return slices.Index([]string{"waiting", "skipped", "failed", "moving"}, r.State)
-	}
-	items := slices.SortedStableFunc(slices.Values(plan.Items), func(a, b api.PlanResult) int { return rank(b) - rank(a) })
-	rows := setsIn(ctx, c, p).items(items)
-	return planDetail[joined[api.PlanResult]]{row, window(p, rows), len(rows), first(20, plan.Warnings)}, err
-}
-
-func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
-	all, err := c.Maintenances(ctx)
-	if err != nil {
-		return nil, err
-	}
-	m, err := api.FindMaintenance(all, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	row, err := planRow(ctx, c, p, api.KindMaintenance)
-	if errs.KindOf(err) == errs.NotFound { // it is newer than the overview
-		row, err = overview.MaintenanceRow(m, p.Time), nil
-	}
-	return planDetail[api.MaintainedHost]{row, window(p, m.Hosts), len(m.Hosts), first(20, m.Warnings)}, err
-}
-
 // drillRow is the drill of one workload.
 type drillRow struct {
 	api.DrillResult
 	Drill *api.Drill
+}
+
+// IsUnprobed reports whether the copy has run, and nothing has checked its answers.
+func (r drillRow) IsUnprobed() bool {
+	return r.State == api.DrillPassed && len(r.Probes) == 0 && !r.FilesOnly
 }
 
 func drillRows(drills []api.Drill, keep func(workload string) bool) (rows []drillRow) {
@@ -286,7 +290,7 @@ func drillRows(drills []api.Drill, keep func(workload string) bool) (rows []dril
 
 func readDrills(ctx context.Context, c api.Calls, p *page) (any, error) {
 	drills, err := c.Drills(ctx, "")
-	all := drillRows(drills, func(name string) bool { return strings.Contains(name, p.Query.Match) })
+	all := drillRows(drills, p.matches)
 	return list[drillRow]{len(all), window(p, all)}, err
 }
 
@@ -327,13 +331,6 @@ func (p *page) Problems() (n int) {
 		}
 	}
 	return n
-}
-
-// OpenPlans returns the first few plans that have begun and not ended.
-func (p *page) OpenPlans() []api.PlanRow {
-	return first(6, slices.DeleteFunc(slices.Clone(p.Plans), func(r api.PlanRow) bool {
-		return !r.Ended.IsZero() || r.State == api.PlanScheduled
-	}))
 }
 
 // LatestMoves returns the first few moves.

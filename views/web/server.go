@@ -1,7 +1,8 @@
 // Package web serves the operator's page. Pages are rendered here and are complete without JavaScript; the script only
 // fetches the same page again, and adds keys.
 //
-// Start with New. guard.go says who gets an answer, pages.go what each page reads, actions.go what --control allows.
+// Start with New. guard.go says who gets an answer, pages.go what each page reads, actions.go what --control allows, and
+// questions.go how an action is confirmed. Whatever takes several steps is an operation, which the leader runs.
 package web
 
 import (
@@ -9,16 +10,20 @@ import (
 	"context"
 	"crypto/rand"
 	"embed"
+	"errors"
 	"html/template"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
+	"golang.org/x/sync/singleflight"
+
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/views"
 	workerapi "drover/worker/api"
@@ -36,15 +41,6 @@ const (
 type Options struct {
 	Control bool                  // allows the actions; the key's role must allow them too
 	Moves   workerapi.MoveOptions // of the moves that actions begin
-	// Orders carries out the actions that are more than a call. Without it, the page cannot adopt, or restart a set.
-	Orders orders
-}
-
-// orders are the command line's procedures. They write their progress to notes.
-type orders interface {
-	// Adopt adopts those of the services that have a spec and are not kept.
-	Adopt(ctx context.Context, chosen api.Unmanaged, notes io.Writer) error
-	RestartSet(ctx context.Context, name string, grace time.Duration, notes io.Writer) error
 }
 
 // Server is the page's handler.
@@ -55,7 +51,9 @@ type Server struct {
 	templates *template.Template
 	mux       *http.ServeMux
 	recent    *recent
-	tasks     *tasks
+	acting    singleflight.Group
+	sent      sentForms
+	here      func() api.Calls // see operating
 }
 
 // New returns a server with a new secret.
@@ -65,20 +63,20 @@ func New(cluster *views.Cluster, o Options) (*Server, error) {
 		return nil, errs.New(errs.Failed, "parse the page's templates: %w", err)
 	}
 	s := &Server{cluster: cluster, options: o, secret: rand.Text(), templates: t, mux: http.NewServeMux()}
-	s.recent, s.tasks = &recent{answers: map[string]answer{}}, &tasks{latest: map[string]*task{}}
+	s.recent = &recent{answers: map[string]answer{}}
+	s.here = sync.OnceValue(func() api.Calls { return operation.Here(context.Background(), cluster.Coordinator()) })
 	get := func(path string, h http.HandlerFunc) { s.mux.HandleFunc("GET "+s.Path()+path, h) }
 	for _, r := range routes {
 		get(r.path, func(w http.ResponseWriter, req *http.Request) { s.servePage(w, req, r) })
 	}
-	get("doing/{action}/{name}", s.serveTask)
-	get("do/{action}/{name}", s.serveQuestion)
-	s.mux.HandleFunc("POST "+s.Path()+"do/{action}/{name}", s.serveAction)
+	get("do/{action}/{name...}", s.serveQuestion)
+	s.mux.HandleFunc("POST "+s.Path()+"do/{action}/{name...}", s.serveQuestion)
 	get("assets/{file}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "private, max-age=86400") // the address changes with each start
 		http.ServeFileFS(w, r, files, "assets/"+r.PathValue("file"))
 	})
 	get("", func(w http.ResponseWriter, r *http.Request) {
-		s.render(w, s.newPage(r), "", errs.New(errs.NotFound, "there is no such page"))
+		s.fail(w, s.newPage(r), errs.New(errs.NotFound, "there is no such page"))
 	})
 	return s, nil
 }
@@ -102,31 +100,51 @@ type page struct {
 	Section string // the entry of the menu that it belongs to
 	Name    string // of the thing that it is about
 	Query   api.OverviewQuery
+	Filter  string
+	Offset  int // of the first row of its list
 	Every   int // seconds between refreshes; 0 is never
 	Detail  any
 	Content template.HTML
 
-	recent *recent
+	Buttons    []button        // for the thing that it is about
+	Operations []api.Operation // see readOpenOperations
+	Sent       *sentForm       // the form that it leads back to
+
+	operating api.Operating
+	recent    *recent
+	sent      *sentForms
 }
 
 func (s *Server) newPage(r *http.Request) *page {
 	q := r.URL.Query()
 	offset, _ := strconv.ParseUint(q.Get("from"), 10, 30) // nonsense is the first page
-	return &page{
+	p := &page{
 		Base: s.Path(), Self: r.URL.RequestURI(), Control: s.options.Control, Name: r.PathValue("name"),
-		Query: api.OverviewQuery{Rows: pageRows, Offset: int(offset), Match: q.Get("q"), Sets: true}, recent: s.recent,
+		Filter: q.Get("q"), Offset: int(offset), recent: s.recent, sent: &s.sent,
 	}
+	p.Query = api.OverviewQuery{Rows: pageRows, Offset: p.Offset, Match: p.Filter, Sets: true}
+	return p
 }
 
-// render sends a page, or a page that shows the error.
-func (s *Server) render(w http.ResponseWriter, p *page, name string, failure error) {
-	status := http.StatusOK
-	if failure != nil {
-		name, p.Detail, status = "error", failure, errs.KindOf(failure).HTTPStatus()
+// matches reports whether the page's filter keeps a row with this text.
+func (p *page) matches(text string) bool {
+	return strings.Contains(strings.ToLower(text), strings.ToLower(p.Filter))
+}
+
+// fail sends a page that shows an error.
+func (s *Server) fail(w http.ResponseWriter, p *page, err error) {
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errs.New(errs.Unavailable, "the cluster has not answered in time").WithNext("drover status")
 	}
+	p.Detail = err
+	s.render(w, p, "error", errs.KindOf(err).HTTPStatus())
+}
+
+func (s *Server) render(w http.ResponseWriter, p *page, name string, status int) {
 	var content, whole bytes.Buffer
 	err := s.templates.ExecuteTemplate(&content, name, p)
-	if p.Content = template.HTML(content.String()); err == nil { // a template has escaped it
+	if err == nil {
+		p.Content = template.HTML(content.String()) //nolint:gosec // a template has escaped it
 		err = s.templates.ExecuteTemplate(&whole, "layout", p)
 	}
 	if err != nil {
@@ -158,14 +176,21 @@ func (s *Server) servePage(w http.ResponseWriter, req *http.Request, r route) {
 		r.narrow(p)
 	}
 	var err error
-	switch p.Overview, err = s.cluster.Overview(ctx, p.Query); {
+	p.Overview, err = s.cluster.Overview(ctx, p.Query)
+	forgetUnmeasured(&p.Overview)
+	p.operating = s.operating(p.Cluster)
+	switch {
 	case err != nil:
 	case p.Cluster.Leader == "":
 		r.template = "health" // nothing else is known, and empty lists would lie
 	case r.read != nil:
 		p.Detail, err = r.read(ctx, s.cluster.Coordinator(), p)
 	}
-	s.render(w, p, r.template, err)
+	if err != nil {
+		s.fail(w, p, err)
+		return
+	}
+	s.render(w, p, r.template, http.StatusOK)
 }
 
 // pager says which rows of a list a page has, and where the others are.
@@ -176,13 +201,13 @@ type pager struct {
 
 // Pager returns the pager of a list with so many rows, or nil if the page has them all.
 func (p *page) Pager(total int) *pager {
-	from := p.Query.Offset
+	from := p.Offset
 	if from == 0 && total <= pageRows {
 		return nil
 	}
 	link := func(from int) string {
 		path, _, _ := strings.Cut(p.Self, "?")
-		return path + "?" + url.Values{"q": {p.Query.Match}, "from": {strconv.Itoa(from)}}.Encode()
+		return path + "?" + url.Values{"q": {p.Filter}, "from": {strconv.Itoa(from)}}.Encode()
 	}
 	out := &pager{First: min(from+1, total), Last: min(from+pageRows, total), Total: total}
 	if from > 0 {

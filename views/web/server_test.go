@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/coordinator/api"
@@ -24,7 +25,7 @@ import (
 const origin = "http://127.0.0.1:7280"
 
 func newServer(t *testing.T, c api.Coordinator, control bool) *Server {
-	s, err := New(viewstest.Only(c), Options{Control: control, Orders: &noted{}, Moves: workerapi.MoveOptions{Policy: migration.Gentle}})
+	s, err := New(viewstest.Only(c), Options{Control: control, Moves: workerapi.MoveOptions{Policy: migration.Gentle}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +37,7 @@ func ask(s *Server, method, path string, headers ...string) (int, string) {
 	if !strings.HasPrefix(path, "/") {
 		path = s.Path() + path
 	}
-	r, w := httptest.NewRequest(method, origin+path, strings.NewReader("to=node-3&every=90s&off=node-0&reason=burnt")), httptest.NewRecorder()
+	r, w := httptest.NewRequest(method, origin+path, strings.NewReader("every=90s&off=node-0&reason=burnt")), httptest.NewRecorder()
 	r.Header = http.Header{"Host": {r.Host}, "Origin": {origin}, "Content-Type": {"application/x-www-form-urlencoded"}}
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -44,6 +45,11 @@ func ask(s *Server, method, path string, headers ...string) (int, string) {
 	r.Host = r.Header.Get("Host")
 	s.ServeHTTP(w, r)
 	return w.Code, w.Body.String()
+}
+
+// textOf returns a page's words.
+func textOf(page string) string {
+	return regexp.MustCompile(`(<[^>]*>|\s)+`).ReplaceAllString(page, " ")
 }
 
 func TestOnlyTheOperatorsOwnRequestsAreAnswered(t *testing.T) {
@@ -63,7 +69,7 @@ func TestOnlyTheOperatorsOwnRequestsAreAnswered(t *testing.T) {
 			{"POST", "do/cordon/node-1", "Origin", ""}, {"POST", "do/cordon/node-1", "Origin", "null"},
 		},
 		http.StatusNotFound: {
-			{"GET", "set/nobody"}, {"GET", "doing/adopt/node-1"},
+			{"GET", "set/nobody"}, {"GET", "operation/nobody"},
 			{"GET", "nothing"}, {"GET", "host/nobody"}, {"GET", "workload/nobody"}, {"GET", "assets/nothing"}, {"POST", "do/rm/web"},
 		},
 		http.StatusBadRequest: {{"POST", "do/cordon/a%2Fb"}},
@@ -83,7 +89,7 @@ func TestNoPageHasMarkupOfUsersOrAnEnvironment(t *testing.T) {
 	if len(viewstest.Pages()) != len(routes) {
 		t.Error("viewstest.Pages does not have one page of each kind")
 	}
-	for _, page := range append(viewstest.Pages(), "do/adopt/node-1", "do/maintain/hosts?host="+url.QueryEscape(text), "do/restart-set/"+url.PathEscape(text),
+	for _, page := range append(viewstest.Pages(), "do/adopt/node-1", "do/maintain/hosts?host="+url.QueryEscape(text), "do/drain/node-1", "do/recover/host/node-0", "do/resume-maintenance/kernel", "do/restart/set/"+url.PathEscape(text),
 		"do/migrate/postgres-10?to=node-3", "do/migrate/postgres-10?to="+url.QueryEscape(text), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
 		_, body := ask(s, "GET", page)
 		for _, bad := range []string{"<em>", "\u202e", "\x1b", "PASSWORD", "ZgotmplZ", "template:"} {
@@ -125,9 +131,6 @@ func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
 	if body, _ := io.ReadAll(cmp.Or[io.ReadCloser](r.Body, http.NoBody)); !strings.Contains(string(body), `"dry_run":true`) {
 		w.calls += fmt.Sprintf("%s %s", r.URL.Path, body)
 	}
-	if r.URL.Path == "/v1/drills" {
-		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"value":{}}`))}, nil
-	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
 }
 
@@ -144,9 +147,16 @@ func (acting) Doctor(ctx context.Context, name, to string) (api.DoctorReport, er
 	return viewstest.New(4, "").Doctor(ctx, name, to)
 }
 
-// Examine allows a cold move only.
-func (acting) Examine(_ context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
-	return api.DoctorReport{Target: req.Target, Verdict: workerapi.Go, Cold: req.Mode != ""}, nil
+func (acting) Workloads(context.Context) ([]api.Workload, error) { return nil, nil }
+
+func (acting) Operation(context.Context, string) (api.Operation, error) { return api.Operation{}, nil }
+
+func (acting) Maintenances(context.Context) ([]api.Maintenance, error) {
+	return []api.Maintenance{{Spec: api.MaintenanceSpec{Name: "x"}}}, nil
+}
+
+func (acting) Prepare(context.Context, string, api.PrepareRequest, func(api.Preparation) error) error {
+	return nil
 }
 
 func (acting) CheckRecover(context.Context, api.RecoverCheck) ([]api.RecoverForecast, error) {
@@ -160,14 +170,16 @@ func (acting) Overview(ctx context.Context, q api.OverviewQuery) (api.Overview, 
 func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 	calls := map[string]string{
 		"cordon": `/v1/hosts/x/cordon {"on":true}`, "uncordon": `/v1/hosts/x/cordon {"on":false}`,
-		"drain":   `/v1/drains {"host":"x","options":{"policy":"gentle"}}`,
-		"return":  `/v1/returns {"hosts":["x"],"options":{"policy":"gentle"}}`,
-		"migrate": `/v1/migrations {"workload":"x","to":"node-3","options":{"policy":"gentle"}}`,
-		"start":   `/v1/workloads/x/start`, "stop": `/v1/workloads/x/stop {"signal":0,"grace_ns":0}`,
-		"restart": `/v1/workloads/x/restart {"grace_ns":0}`, "pause-maintenance": `/v1/maintenances/x/steer {"how":"pause"}`,
+		"drain":              `/v1/drains {"host":"x","options":{"policy":"gentle"}}`,
+		"return":             `/v1/returns {"hosts":["x"],"options":{"policy":"gentle"}}`,
+		"migrate":            `/v1/migrations {"workload":"x","to":"anywhere","options":{"policy":"gentle"}}`,
+		"pause-maintenance":  `/v1/maintenances/x/steer {"how":"pause"}`,
 		"resume-maintenance": `/v1/maintenances/x/steer {"how":"resume"}`, "cancel-maintenance": `/v1/maintenances/x/steer {"how":"cancel"}`,
-		"protect": `/v1/workloads/x/protect {"every_ns":90000000000,"copies":1}`, "drill": `/v1/drills {"workloads":["x"]}`,
-		"recover": `/v1/workloads/x/recover {"off":"node-0","reason":"burnt"}`,
+		"start": `/v1/operations {"verb":"start","target":"x"}`, "stop": `/v1/operations {"verb":"stop","target":"x"}`,
+		"restart": `/v1/operations {"verb":"restart","target":"x"}`, "drill": `/v1/operations {"verb":"drill","target":"x"}`,
+		"prepare": `/v1/operations {"verb":"prepare","target":"x"}`, "cancel-operation": `/v1/operations/x/cancel`,
+		"protect": `/v1/operations {"verb":"protect","target":"x","protect":{"settings":{"every_ns":90000000000,"copies":1},"given":["every"]}}`,
+		"recover": `/v1/operations {"verb":"recover","target":"x","recover":{"off":"node-0","reason":"burnt"}}`,
 		"abort":   `/v1/migrations/x/abort {"reason":"aborted on the page"}`,
 		"pause":   `/v1/plans/x/steer {"to":"paused"}`, "resume": `/v1/plans/x/steer {"to":"running"}`,
 		"cancel": `/v1/plans/x/steer {"to":"cancelled"}`,
@@ -181,7 +193,7 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		w.calls = ""
 		path := "do/" + a.Name + "/x"
 		refused, _ := ask(reads, "POST", path)
-		if refused == http.StatusForbidden && (a.do == nil || a.Name == "maintain") {
+		if refused == http.StatusForbidden && (a.Name == "adopt" || a.Name == "maintain") {
 			continue // orders_test.go has these
 		}
 		if asked, _ := ask(controls, "GET", path); refused != http.StatusForbidden || asked != http.StatusOK || w.calls != "" {
@@ -195,31 +207,6 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 	for _, page := range viewstest.Pages() {
 		if _, body := ask(reads, "GET", page); strings.Contains(body, `"do/`) {
 			t.Errorf("/%s offers an action without control", page)
-		}
-	}
-}
-
-func TestWhatCannotMoveLiveMovesColdIfThatIsChosen(t *testing.T) {
-	var w wire
-	client := api.NewClient(&http.Client{Transport: &w})
-	s := newServer(t, acting{client}, true)
-	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Move x to") || !strings.Contains(page, `value="cold">`) {
-		t.Errorf("after a NO-GO:\n%s", page)
-	}
-	for _, mode := range []string{"cold", "auto"} {
-		_, page := ask(s, "GET", "do/migrate/x?to=node-3&mode="+mode)
-		for _, want := range []string{"Move x to node-3, cold", `type="hidden" name="mode" value="cold"`, "connections are lost"} {
-			if !strings.Contains(page, want) {
-				t.Errorf("%s: the page lacks %s", mode, want)
-			}
-		}
-	}
-	// The form says what was confirmed, whatever the configuration would choose.
-	for mode, want := range map[string]string{"cold": `"options":{"mode":"cold"}`, "live": `"options":{}`} {
-		w.calls = ""
-		_, err := migrate(t.Context(), order{client, "x", url.Values{"mode": {mode}}, workerapi.MoveOptions{Mode: migration.Auto}})
-		if err != nil || !strings.Contains(w.calls, want) {
-			t.Errorf("%s: %s, %v", mode, w.calls, err)
 		}
 	}
 }
@@ -251,12 +238,17 @@ func TestTheListOfWorkloadsSaysHowTreesHaveEnded(t *testing.T) {
 
 func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 	s := newServer(t, viewstest.New(4, "").WithCrashes(), true)
-	markup := regexp.MustCompile(`(<[^>]*>|\s)+`)
 	for path, wants := range map[string][]string{
-		"activity":                         {"billing-13 crashed (signal SEGV), and runs again", "host node-2 booted", "search-24 went down with its host", "ada made plan"},
-		"workload/postgres-10":             {"CPU 37 %", "libssl.so.3", "Off-site point 9 min old", "Move Stop Drill points-late", "checkpoint 4"},
+		"activity":                         {"billing-13 crashed (signal SEGV), and runs again", "ada made plan", "ada moved set shop"},
+		"activity?from=100":                {"host node-2 booted", "search-24 went down with its host"},
+		"workload/postgres-10":             {"CPU 37 %", "libssl.so.3", "Off-site point 9 min old", "Move Stop Protect Drill points-late", "checkpoint 4"},
 		"workloads":                        {"3 crashed, signal SEGV", "shop set of 3"},
 		"set/shop":                         {"nginx-17 unit nginx.service running certbot.timer", "Warnings at the last move", "points-late", "Log of redis-16"},
+		"":                                 {"host-silent node-0 has sent no heartbeat for 4 min drover explain host/node-0 Recover", "Restart set shop", "Recover host node-0"},
+		"host/node-0":                      {"Cordon Recover", "Memory free – Load – Disk free –", "postgres-0 silent node-0 0 – –"},
+		"operation/op-1":                   {"postgres-0 is recovered on node-2", "with nginx-2 of its set", "/var/lib/db is set aside", "see drover show redis-6", "failed Recover"},
+		"operation/op-2":                   {"running Cancel", "stopping nginx-17"},
+		"drills":                           {"No probe checked its answers", "21 s 840 ms – node-2"},
 		"plan/drain-node-1":                {"shop set of"},
 		"host/node-1":                      {"Adopt", "nginx.service 80, 443"},
 		"migration/m-1":                    {"dump on node-2 71 ms", "release 37 ms"},
@@ -268,7 +260,7 @@ func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 		"do/migrate/postgres-10?to=node-3": {"no-go no-go disk", "continues on the target. Go back"},
 	} {
 		_, body := ask(s, "GET", path)
-		text := markup.ReplaceAllString(body, " ")
+		text := textOf(body)
 		if old := regexp.MustCompile(`(?i) (workload|migration|blackout|tree)s?[ .,]`).FindString(text); old != "" {
 			t.Errorf("/%s says %q", path, old)
 		}
@@ -280,8 +272,38 @@ func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 	}
 }
 
-func TestThePageDoesNotResetAProtection(t *testing.T) {
-	if code, body := ask(newServer(t, viewstest.New(4, ""), true), "POST", "do/protect/postgres-10"); code != http.StatusConflict {
-		t.Error(code, body)
+func TestAMaintenanceStandsForItsOwnPlans(t *testing.T) {
+	d := newDesk(t, "")
+	d.All.Plans = append(d.All.Plans, api.PlanRow{Name: "kernel-drain-7", Kind: api.KindPlan, Items: 2}, api.PlanRow{Name: "kernel-drain-9", Kind: api.KindPlan})
+	d.open("plans")
+	d.says("kernel", "not: kernel-drain")
+	d.open("maintenance/kernel")
+	d.says("kernel-drain-7", "not: kernel-drain-9")
+}
+
+func TestAFleetWithoutServicesPointsToTheUnmanagedOnes(t *testing.T) {
+	d := newDesk(t, "")
+	d.All.Workloads, d.All.Totals.Workloads = nil, nil
+	for _, path := range []string{"", "workloads"} {
+		if d.open(path); !strings.Contains(d.page, `href="host/node-1#unmanaged"`) {
+			t.Errorf("/%s: %s", path, textOf(d.page))
+		}
 	}
+}
+
+// mutedHost is a fleet whose hosts never send a log.
+type mutedHost struct{ *viewstest.Fleet }
+
+func (mutedHost) Logs(ctx context.Context, _ string, _ workerapi.LogOptions, _ io.Writer) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestALogThatDoesNotComeIsExplained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, page := ask(newServer(t, mutedHost{viewstest.New(4, "")}, false), "GET", "logs/postgres-10")
+		if !strings.Contains(page, "the host of postgres-10 has not sent its log") {
+			t.Error(textOf(page))
+		}
+	})
 }

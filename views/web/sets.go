@@ -23,7 +23,6 @@ func about(kind api.Kind) func(*page) {
 type setDetail struct {
 	api.WorkloadRow // of the members on one host
 
-	Lead      api.WorkloadRow // the running member through which the set is moved and protected; zero if none runs
 	Protected int
 	Logs      []memberLog
 }
@@ -33,16 +32,22 @@ func readSet(ctx context.Context, c api.Calls, p *page) (any, error) {
 		return nil, errs.New(errs.NotFound, "no set is called %.100q", p.Name)
 	}
 	d := setDetail{WorkloadRow: slices.MaxFunc(p.Workloads, func(a, b api.WorkloadRow) int { return len(a.Members) - len(b.Members) })}
+	mover := "" // the running member through which the set is moved
 	for _, m := range p.Details.Members {
-		if m.State == workload.Running && m.Host == d.Host && (d.Lead.Name == "" || m.Address != "") {
-			d.Lead = m
+		if m.State == workload.Running && m.Host == d.Host && (mover == "" || m.Address != "") {
+			mover = m.Name
 		}
-		if d.Project = cmp.Or(d.Project, m.Project); m.Every > 0 {
+		d.Project = cmp.Or(d.Project, m.Project)
+		if m.Every > 0 {
 			d.Protected++
 		}
 	}
+	if mover != "" && d.Migration == "" {
+		p.Buttons = p.Offer(api.KindWorkload, mover, "migrate")
+	}
+	p.Buttons = append(p.Buttons, p.Offer(api.KindSet, p.Name, setActions(p.Details.Members)...)...)
 	d.Logs = latestLogs(ctx, c, p, p.Details.Members...)
-	return d, nil
+	return d, readOpenOperations(ctx, p, api.Subject{Kind: api.KindSet, Name: p.Name})
 }
 
 // memberLog is the end of a workload's output, or why that is not known.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,9 +25,9 @@ func templateFuncs() template.FuncMap {
 		"size": size, "count": count, "span": span, "between": between, "clock": clock, "word": word, "tone": tone,
 		"who": who, "brief": brief, "hostState": hostState, "pageOf": pageOf, "menu": menu, "join": strings.Join,
 		"next": errs.NextOf, "pauses": pauses, "planSegments": planSegments, "memorySegments": memorySegments,
-		"reasonTone": reasonTone, "commandLine": commandLine, "offers": offers, "isCommand": isCommand,
-		"segment": url.PathEscape,
-		"rate":    func(bytes float64) string { return size(int64(bytes)) + "/s" },
+		"reasonTone": reasonTone, "commandLine": commandLine, "isCommand": isCommand,
+		"segment": url.PathEscape, "plural": plural, "prose": prose, "operationTitle": operationTitle, "subjectText": subjectText,
+		"rate": func(bytes float64) string { return size(int64(bytes)) + "/s" },
 	}
 }
 
@@ -48,6 +49,13 @@ func count(n int) string {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
+}
+
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return count(n) + " " + noun + "s"
 }
 
 func span(d time.Duration) string {
@@ -92,7 +100,7 @@ func word(state any) string { return strings.ReplaceAll(strings.ToLower(fmt.Spri
 
 // tone returns the class that colours a state. The state's word always stands beside the colour.
 func tone(state any) string {
-	if state == api.PlanRunning || state == api.DrillRunning || state == api.StepRunning {
+	if state == api.PlanRunning || state == api.DrillRunning || state == api.StepRunning || state == api.OperationRunning {
 		return "busy"
 	}
 	switch word(state) {
@@ -140,9 +148,30 @@ func brief(s string) string {
 	return s
 }
 
+var quoted = regexp.MustCompile("`([^`]+)`")
+
+// prose escapes a message, and sets what it has between backticks as code.
+func prose(text string) template.HTML {
+	return template.HTML(quoted.ReplaceAllString(template.HTMLEscapeString(text), "<code>$1</code>")) //nolint:gosec // it is escaped
+}
+
+// subjectText names what an operation acts on.
+func subjectText(s api.Subject) string {
+	if s.Kind == api.KindSet || s.Kind == api.KindHost {
+		return string(s.Kind) + " " + s.Name
+	}
+	return s.Name
+}
+
+func operationTitle(o api.Operation) string {
+	verb := string(o.Verb)
+	initial := min(1, len(verb))
+	return strings.ToUpper(verb[:initial]) + verb[initial:] + " " + subjectText(o.On)
+}
+
 // isCommand tells advice that can be pasted from advice in words.
 func isCommand(advice string) bool {
-	return strings.HasPrefix(advice, "drover ") && !slices.ContainsFunc([]string{"; ", ", ", " says ", " has ", " shows ", " lists ", " the "},
+	return strings.HasPrefix(advice, "drover ") && !slices.ContainsFunc([]string{"; ", ", ", " says ", " has ", " shows ", " lists ", " the ", "`"},
 		func(prose string) bool { return strings.Contains(advice, prose) })
 }
 
@@ -160,7 +189,7 @@ func commandLine(argv []string) string {
 // pageOf returns the page about a subject, or "" if there is none.
 func pageOf(s api.Subject) string {
 	switch s.Kind {
-	case api.KindHost, api.KindWorkload, api.KindMigration, api.KindPlan, api.KindMaintenance, api.KindSet:
+	case api.KindHost, api.KindWorkload, api.KindMigration, api.KindPlan, api.KindMaintenance, api.KindSet, kindOperation:
 		return string(s.Kind) + "/" + url.PathEscape(s.Name)
 	}
 	return ""

@@ -2,155 +2,144 @@ package web
 
 import (
 	"context"
-	"io"
-	"time"
+	"slices"
+	"strings"
 
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
-// offers returns the actions that make sense for a workload as it is.
-func offers(w api.Workload) (some []action) {
-	s := w.Status.State
-	lives, gone := s == workload.Running || s == workload.Stopped, s == workload.Exited || s == workload.Lost
-	fits := map[string]bool{
-		"migrate": lives, "stop": lives, "restart": lives && (w.Spec.Supervised() || w.Spec.Traits().Sandboxed),
-		"start": gone, "protect": lives && w.Protection == nil,
-		"drill": w.Newest != nil, "recover": w.Newest != nil && (gone || s == workload.Silent),
-	}
+func lives(s workload.State) bool  { return s == workload.Running || s == workload.Stopped }
+func isGone(s workload.State) bool { return s == workload.Exited || s == workload.Lost }
+
+// fitting returns the names of the actions that fit, in the order in which they are offered.
+func fitting(fits map[string]bool) (names []string) {
 	for _, a := range actions {
-		if fits[a.Name] && w.Migration == "" {
-			some = append(some, a)
+		if fits[a.Name] {
+			names = append(names, a.Name)
 		}
 	}
-	return some
+	return names
 }
 
-func start(ctx context.Context, o order) (string, error) {
-	_, err := o.StartWorkload(ctx, o.name)
-	return "", err
+// workloadActions names the actions that make sense for a workload as it is.
+func workloadActions(w api.Workload) []string {
+	if w.Migration != "" {
+		return nil
+	}
+	s := w.Status.State
+	return fitting(map[string]bool{
+		"migrate": lives(s),
+		"start":   isGone(s),
+		"restart": lives(s) && (w.Spec.Supervised() || w.Spec.Traits().Sandboxed),
+		"stop":    lives(s),
+		"protect": lives(s),
+		"drill":   w.Newest != nil,
+		"recover": w.Newest != nil && (isGone(s) || s == workload.Silent),
+	})
 }
 
-// These leave the way of a stop to the service's own settings.
-const ownSignal, ownGrace = 0, 0
-
-func restart(ctx context.Context, o order) (string, error) {
-	_, err := o.RestartWorkload(ctx, o.name, ownGrace)
-	return "", err
+// setActions is workloadActions for a set, without its move.
+func setActions(members []api.WorkloadRow) []string {
+	some := func(is func(api.WorkloadRow) bool) bool { return slices.ContainsFunc(members, is) }
+	if some(func(m api.WorkloadRow) bool { return m.Migration != "" }) {
+		return nil
+	}
+	someLive := some(func(m api.WorkloadRow) bool { return lives(m.State) })
+	hasPoint := some(func(m api.WorkloadRow) bool { return !m.Point.IsZero() })
+	return fitting(map[string]bool{
+		"start":   some(func(m api.WorkloadRow) bool { return isGone(m.State) && !m.End.IsCarried() }),
+		"restart": someLive,
+		"stop":    someLive,
+		"protect": someLive,
+		"drill":   hasPoint,
+		"recover": hasPoint && !someLive,
+	})
 }
 
-func restartSet(ctx context.Context, o order, orders orders, notes io.Writer) error {
-	return orders.RestartSet(ctx, o.name, ownGrace, notes)
+// retitle makes a question one about a set.
+func (q *question) retitle(set string) {
+	q.Title = q.Verb + " the set " + set
+	q.Confirm = q.Title
+	q.Back = pageOf(api.Subject{Kind: api.KindSet, Name: set})
 }
 
-func stop(ctx context.Context, o order) (string, error) {
-	_, err := o.Stop(ctx, o.name, ownSignal, ownGrace)
-	return "", err
+// takesSet words the question of an action that takes a workload's whole set, if it is in one. It returns the workload that
+// the order names, or that stands for its set.
+func (q *question) takesSet(ctx context.Context, o order) (api.Workload, error) {
+	w, err := operation.FindMember(ctx, o.Calls, o.target(), false)
+	if err != nil || w.SetName() == "" {
+		return w, err
+	}
+	others, err := operation.Others(ctx, o.Calls, w)
+	q.retitle(w.SetName())
+	q.Effect += " That goes for all services of the set: " + strings.Join(namesOf(append(others, w)), ", ") + "."
+	return w, err
 }
 
-// protect protects a workload with its set. It refuses a protected one: the form lacks most settings, and would reset them.
+func namesOf(all []api.Workload) (names []string) {
+	for _, w := range all {
+		names = append(names, w.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// askLife asks before a start, a stop or a restart, which take a set only if they name it.
+func askLife(ctx context.Context, o order, q *question) error {
+	if o.on.Kind != api.KindSet {
+		return nil
+	}
+	_, err := q.takesSet(ctx, o)
+	return err
+}
+
+func askDrill(ctx context.Context, o order, q *question) error {
+	_, err := q.takesSet(ctx, o)
+	return err
+}
+
+// protectForm names the workload that gets the form's probes, and has those that it has now.
+type protectForm struct {
+	Probed string
+	Probes []workerapi.Probe
+}
+
+func askProtect(ctx context.Context, o order, q *question) error {
+	w, err := q.takesSet(ctx, o)
+	q.Protect = &protectForm{Probed: w.Name}
+	every := "1m"
+	if w.Protection != nil {
+		every = w.Protection.Every.String()
+		q.Protect.Probes = w.Protection.Probes
+		q.Effect += " It is protected already, and keeps the settings that this form lacks."
+	}
+	if !q.Form.Has("every") {
+		q.Form.Set("every", every)
+	}
+	return err
+}
+
 func protect(ctx context.Context, o order) (string, error) {
 	every, err := configs.ParseDuration(o.field("every"))
 	if err != nil {
 		return "", errs.New(errs.Invalid, "the time between points: %w", err)
 	}
-	w, err := o.Workload(ctx, o.name)
-	if err != nil {
-		return "", err
+	settings := api.Protection{Every: every, Copies: 1}
+	if at := o.field("tcp"); at != "" {
+		settings.Probes = append(settings.Probes, workerapi.Probe{TCP: at})
 	}
-	if w.Protection != nil {
-		return "", errs.New(errs.Conflict, "%s is protected already", o.name).WithNext("drover protect %s --every %s", o.name, every)
+	if at := o.field("http"); at != "" {
+		settings.Probes = append(settings.Probes, workerapi.Probe{HTTP: strings.TrimPrefix(at, "http://")})
 	}
-	p := api.Protection{Every: every, Copies: 1}
-	if set := w.Labels[api.SetLabel]; set != "" {
-		all, err := o.Workloads(ctx)
-		if err != nil {
-			return "", err
-		}
-		for _, m := range all {
-			if s := m.Status.State; m.Labels[api.SetLabel] == set && m.Name != w.Name && s != workload.Exited && s != workload.Lost {
-				p.With = append(p.With, m.Name)
-			}
-		}
+	if line := o.field("command"); line != "" {
+		settings.Probes = append(settings.Probes, api.CommandProbe(line))
 	}
-	_, err = o.Protect(ctx, o.name, p)
-	return "", err
-}
-
-// drill returns once the drill has begun. A drill ends with its call, so that goes on after the request.
-func drill(ctx context.Context, o order) (string, error) {
-	begun := make(chan error, 1)
-	tell := func(err error) {
-		select {
-		case begun <- err:
-		default:
-		}
-	}
-	go func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 24*time.Hour)
-		defer cancel()
-		tell(o.Drill(ctx, api.DrillRequest{Workloads: []string{o.name}}, func(api.DrillProgress) error {
-			tell(nil)
-			return nil
-		}))
-	}()
-	select {
-	case err := <-begun:
-		return "drills", err
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
-}
-
-func recoverIt(ctx context.Context, o order) (string, error) {
-	_, err := o.Recover(ctx, o.name, api.RecoverOptions{Off: o.field("off"), Reason: o.field("reason")})
-	return "", err
-}
-
-// recovery is what a recovery would do. Silent is the host that has to be declared off first, or "".
-type recovery struct {
-	Forecasts []api.RecoverForecast
-	Silent    string
-}
-
-func dryRunRecovery(ctx context.Context, o order) (*recovery, error) {
-	w, err := o.Workload(ctx, o.name)
-	if err != nil {
-		return nil, err
-	}
-	r, check := &recovery{}, api.RecoverCheck{Workloads: []string{o.name}}
-	if w.Status.State == workload.Silent {
-		r.Silent, check.Off = w.Owner, []string{w.Owner}
-	}
-	r.Forecasts, err = o.CheckRecover(ctx, check)
-	return r, err
-}
-
-// findings is the doctor's report on a move, or why there is none.
-type findings struct {
-	api.DoctorReport
-	Matter, Passed []workerapi.Finding
-	Err            error
-}
-
-func examine(ctx context.Context, o order) *findings {
-	f := &findings{}
-	if m := o.options(); m.Mode == "" && !m.ResetConnections {
-		f.DoctorReport, f.Err = o.Doctor(ctx, o.name, o.target())
-	} else {
-		req := api.ExamineRequest{Workload: o.name, Target: o.target(), Mode: m.Mode, Spec: workload.Spec{ResetConnections: m.ResetConnections}}
-		f.DoctorReport, f.Err = o.Examine(ctx, req)
-		f.Cold = f.Cold || m.IsCold() // also after an error
-	}
-	for _, one := range f.WorstFirst() {
-		if one.Shown() == workerapi.Go {
-			f.Passed = append(f.Passed, one)
-		} else {
-			f.Matter = append(f.Matter, one)
-		}
-	}
-	return f
+	return o.submit(ctx, api.OperationRequest{
+		Verb: api.VerbProtect, Target: o.target(), Protect: api.ProtectRequest{Settings: settings, Given: []string{"every"}},
+	})
 }

@@ -18,6 +18,9 @@ import (
 // Silence is how long a host may say nothing before it counts as silent.
 const Silence = 5 * time.Second
 
+// maxSilences is how many ended silences a leader remembers.
+const maxSilences = 200
+
 // presence holds the hosts' reports to this leader. It is not replicated: a new leader receives all of it again within
 // a second.
 type presence struct {
@@ -34,6 +37,7 @@ type presence struct {
 	// answers overrule heartbeats, by host and workload; see answers.go.
 	answers   map[string]map[string]answer
 	questions atomic.Uint64
+	silences  []api.Silence
 }
 
 // Report is a host's latest report.
@@ -67,6 +71,10 @@ func (p *presence) Hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 		why := twoMachines(host)
 		return false, errs.New(errs.Conflict, "%s", why.Text).WithNext("%s", why.Command)
 	}
+	if last := p.said[host].At; !last.IsZero() && at.Sub(last) > Silence {
+		kept := p.silences[max(0, len(p.silences)+1-maxSilences):]
+		p.silences = append(kept, api.Silence{Host: host, From: last.UTC(), Until: at.UTC()})
+	}
 	w := Report{Facts: hb.Facts, At: at, names: make([]string, len(hb.Workloads)), Trees: hb.Workloads, Pulse: pulse}
 	for i := range hb.Workloads {
 		w.names[i] = hb.Workloads[i].Name
@@ -88,6 +96,13 @@ func (p *presence) Hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 	p.said[host] = w
 	p.overruleLocked(host)
 	return settled, nil
+}
+
+// Silences returns the latest silences that have ended, the oldest first.
+func (p *presence) Silences() []api.Silence {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.silences)
 }
 
 // doubled reports whether two machines report under a host's name.

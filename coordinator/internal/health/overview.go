@@ -100,7 +100,9 @@ func (hl *Health) Overview(ctx context.Context, q api.OverviewQuery) (api.Overvi
 	if err != nil {
 		return api.Overview{}, err
 	}
-	return fleet.Overview(cluster, hl.mutes(), q), nil
+	o := fleet.Overview(cluster, hl.mutes(), q)
+	o.Caller = base.By(ctx)
+	return o, nil
 }
 
 // Health returns all current problems.
@@ -128,7 +130,7 @@ func (hl *Health) survey() (api.ClusterStatus, *overview.Fleet, error) {
 func (hl *Health) surveyFleet() *overview.Fleet {
 	now, drills := time.Now(), hl.status.FailedDrills()
 	s := overview.Source{
-		Now: now.UTC(), Record: hl.node.View(), Migration: hl.status.MigrationNow,
+		Now: now.UTC(), Record: hl.node.View(), Migration: hl.status.MigrationNow, Silences: hl.fleet.Silences(),
 		Host:     func(h record.Host) api.Host { return hl.status.HostShown(h, now) },
 		Workload: func(w record.Workload) api.Workload { return hl.status.WorkloadShown(w, drills, now) },
 		Plan:     func(p api.Plan) api.Plan { return hl.plans.PlanNow(p) },

@@ -30,7 +30,7 @@ func addViewer(t *testing.T, c *fixture.Cluster) string {
 	write(t, c.Coordinators[0].Host, "/tmp/viewer", string(pem.EncodeToMemory(must(ssh.MarshalPrivateKey(private, ""))(t))))
 	write(t, c.Coordinators[0].Host, "/tmp/viewer.pub", string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(public))(t))))
 	c.Do(t, "operator", "set", "vera", "--role", "viewer", "--key", "/tmp/viewer.pub")
-	return "--identity=/tmp/viewer"
+	return "--identity=tmp/viewer" // commands run in /
 }
 
 // confirm answers an action's question, which must match a pattern, and waits until the result matches another.
@@ -39,7 +39,7 @@ func (b *browser) confirm(url, question, result string) {
 	b.open(url)
 	b.awaitText("main", question)
 	b.await("document.forms.length == 1")
-	b.click("form button")
+	b.click(".primary")
 	b.awaitText("main", result)
 }
 
@@ -62,7 +62,11 @@ func TestAllViewsFollowARealCluster(t *testing.T) {
 		})
 	}
 
-	b.confirm(must(c.Page(ctx, listen(t, b.host), "--control", viewer))(t)+"do/cordon/alpha", "Cordon alpha", "vera.*mover")
+	viewersPage := must(c.Page(ctx, listen(t, b.host), "--control", viewer))(t)
+	b.open(viewersPage + "host/alpha")
+	b.await("document.querySelector('#w-job') && !document.querySelector('[href^=\"do/\"]')")
+	b.open(viewersPage + "do/cordon/alpha")
+	b.awaitText("main", "vera.*mover")
 
 	hosttest.Eventually(t, "the notifier watches", func() bool { return strings.Contains(notifier.Log(), "msg=watching") })
 	p.await(`drover_host_workloads{host="alpha"} == 1`)
@@ -140,10 +144,11 @@ func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 		t.Error("it has kept the start of the tree that crashed")
 	}
 	do("stop")
-	b.awaitText("header .state", "exited")
+	b.awaitText("main", "done.*spin is exited")
 	do("start")
-	b.awaitText("header .state", "running")
+	b.awaitText("main", "done.*spin is running")
 	do("protect")
+	b.awaitText("header .state", "done")
 	do("drill")
 	b.awaitText("main tbody .state", "passed")
 	c.Do(t, "points", "verify", "spin")
@@ -156,7 +161,8 @@ func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 	b.screenshot("life-recover")
 	b.eval("document.forms[0].off.value = 'beta'; document.forms[0].reason.value = 'its power is off'")
 	b.click(".primary")
-	b.awaitText("main", "running.*from beta to alpha: its power is off")
+	b.awaitText("header .state", "done")
+	shows("workload/spin", "running.*from beta to alpha: its power is off")
 	b.screenshot("life-recovered")
 	shows("activity", "recovered spin")
 	b.screenshot("life-activity")

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"regexp"
 	"testing"
-	"time"
 
-	"drover/coordinator/api"
 	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -31,7 +28,7 @@ func serve(t testing.TB, h *host.Host, handler http.Handler) (url string, stop f
 
 // serveFleet serves the page of a made-up fleet.
 func (b *browser) serveFleet(hosts int, text string) (url string, stop func()) {
-	s := must(web.New(viewstest.Only(viewstest.New(hosts, text)), web.Options{Control: true, Orders: noOrders{}}))(b.t)
+	s := must(web.New(viewstest.Only(viewstest.New(hosts, text)), web.Options{Control: true}))(b.t)
 	url, stop = serve(b.t, b.host, s)
 	return url + s.Path(), stop
 }
@@ -44,12 +41,6 @@ func TestThePageInABrowser(t *testing.T) {
 	textStaysText(b)
 	anotherPageGetsNothing(b)
 }
-
-// noOrders lets the page of a made-up fleet ask its questions.
-type noOrders struct{}
-
-func (noOrders) Adopt(context.Context, api.Unmanaged, io.Writer) error              { return nil }
-func (noOrders) RestartSet(context.Context, string, time.Duration, io.Writer) error { return nil }
 
 // fitsEveryScreen shows the open page, which is light and wide, in both themes and on a narrow screen.
 func (b *browser) fitsEveryScreen(name string) {
@@ -71,10 +62,11 @@ func (b *browser) fitsEveryScreen(name string) {
 
 func everyPageFitsEveryScreen(b *browser) {
 	url, _ := b.serveFleet(12, diskFull)
-	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10", "do/adopt/node-1", "do/maintain/hosts") {
+	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10", "do/adopt/node-1", "do/maintain/hosts",
+		"do/drain/node-1", "do/recover/host/node-0", "do/resume-maintenance/kernel") {
 		b.emulate(1360, "light", false)
 		b.open(url + page)
-		b.await("document.querySelector('main tbody tr, main pre, fieldset') && !document.querySelector('[role=alert]')")
+		b.await("document.querySelector('main tbody tr, main pre, fieldset') && !document.querySelector('[role=alert]:last-child')")
 		b.fitsEveryScreen(cmp.Or(page, "overview"))
 	}
 	b.emulate(1360, "light", false)

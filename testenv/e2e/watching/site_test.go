@@ -52,6 +52,12 @@ func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 		}
 	}
 	ask("host/alpha", "adopt", "cache.service.*shop.service")
+	const addresses = "document.querySelectorAll('[name^=address-]')"
+	b.eval(addresses + ".forEach(field => field.value = '10.77.0.201/24')")
+	b.click(".primary")
+	b.awaitText("[role=alert]", "cannot both have the address.*nothing was adopted")
+	b.await("%s[1].value == '10.77.0.201/24'", addresses)
+	b.eval(addresses + ".forEach(field => field.value = '')")
 	confirm()
 	set := "set/" + c.Workload(t, "shop").Labels["drover/set"]
 	ask("host/beta", "prepare", "shop.service")
@@ -73,9 +79,8 @@ func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 	}
 	c.Refuses(t, errs.Invalid, []string{"shop.service"}, "logs", "shop", "--stream", "stderr")
 
-	b.confirm(must(c.Page(ctx, listen(t, b.host), "--control", addViewer(t, c)))(t)+"do/restart-"+set, "Restart the set", "failed.*vera")
-	for i, restart := range [][2]string{{"workload/shop", "restart"}, {set, "restart-set"}} {
-		ask(restart[0], restart[1], "connections are lost")
+	for i, page := range []string{"workload/shop", set} {
+		ask(page, "restart", "connections are lost")
 		confirm()
 		hosttest.Eventually(t, "the shop has begun anew", func() bool { return strings.Count(c.Do(t, "logs", "shop"), "<order> 1\n") == i+1 })
 	}

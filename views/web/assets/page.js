@@ -93,6 +93,9 @@ document.addEventListener("keydown", (event) => {
   act();
 });
 document.addEventListener("input", ({ target }) => {
+  // The server checks changed fields before it acts, so the button must not promise what was checked before.
+  const confirm = target.closest("[data-checked]") && target.form.querySelector(".primary");
+  if (confirm) confirm.textContent = "Check the changes";
   if (target.type !== "search") return;
   history.replaceState(null, "", `${location.pathname}?${new URLSearchParams({ q: target.value })}`);
   paused = false;
