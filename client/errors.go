@@ -27,6 +27,9 @@ const (
 // Code names one cause of an error or of a doctor's finding. A code never changes, and a message may.
 type Code = errs.Code
 
+// Cause is a Code with what it is about.
+type Cause = errs.Cause
+
 // The codes; docs/reference.md describes them.
 const (
 	AddressTaken   = errs.AddressTaken

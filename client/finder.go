@@ -46,7 +46,7 @@ func Open(cfg Config) (*Finder, error) {
 	}
 	pool := link.NewPoolFor(link.AsOperator(trust, cfg.Identity))
 	f := NewFinder(cfg.Coordinators, func(address string) api.Coordinator {
-		return hostNames{api.NewClient(pool.HTTP(address, pki.RoleCoordinator))}
+		return withHostNames(api.NewClient(pool.HTTP(address, pki.RoleCoordinator)))
 	})
 	f.pool = pool
 	return f, nil

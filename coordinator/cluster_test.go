@@ -108,7 +108,7 @@ func must[T any](v T, err error) func(t *testing.T) T {
 
 // named says whether the cluster has been founded as far as a coordinator knows.
 func (c *cluster) named(at string) bool {
-	st, err := c.coordinators[at].Cluster(context.Background())
+	st, err := c.coordinators[at].API().Cluster(context.Background())
 	return err == nil && st.Name != ""
 }
 

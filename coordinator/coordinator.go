@@ -72,7 +72,7 @@ type Coordinator struct {
 
 // API returns the leader's implementation of the API. It acts for the caller in the context (link.WithPeer), without
 // authorizing it. On a follower, calls return errs.Unavailable.
-func (c *Coordinator) API() api.Coordinator { return service{Coordinator: c} }
+func (c *Coordinator) API() api.Coordinator { return anyCoordinator{api.Through(c.asLeader), c} }
 
 // New starts a coordinator's Raft node from its data directory. It serves nothing until Run. Always call Run, even with
 // a cancelled ctx, because Run closes what New opened.

@@ -5,5 +5,5 @@
 // and copy progress, exists only on the leader, and a new leader collects it again.
 //
 // Start with coordinator.go (New, Run), then leader.go (the leader's parts, which are the packages in internal),
-// serve.go (authorization and forwarding) and calls.go (which part answers a call).
+// serve.go (authorization and forwarding) and service.go (which part answers a call).
 package coordinator

@@ -113,7 +113,7 @@ func TestADrainAtShutdownSavesWhatItCan(t *testing.T) {
 		c.run("site", "alpha")
 		c.objectsTo("beta", "site")
 		must(0, c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{api.ShutdownLabel: "yes"}}))(t)
-		c.ends(must(c.leader().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), api.ShutdownBegins))(t))
+		c.ends(must(c.leader().API().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), api.ShutdownBegins))(t))
 		if got := c.dbAndSite(); got != "beta alpha" {
 			t.Errorf("they are on %s", got)
 		}

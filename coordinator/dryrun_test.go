@@ -129,14 +129,14 @@ func TestTheLeaderKnowsADryRunThatIsUnderWay(t *testing.T) {
 		var during api.VerdictReply
 		err := c.any().DryRun(t.Context(), api.MigrateRequest{Workload: "redis", To: "beta"}, func(d api.DryRun) (err error) {
 			if d.Forecast == nil {
-				during, err = c.leader().Verdict(t.Context(), id())
+				during, err = c.leader().API().Verdict(t.Context(), id())
 			}
 			return err
 		})
 		if err != nil || during.Phase != migration.Copying || during.Verdict != migration.Undecided {
 			t.Errorf("a worker that asks during it hears %+v, %v", during, err)
 		}
-		_, err = c.leader().Verdict(t.Context(), id())
+		_, err = c.leader().API().Verdict(t.Context(), id())
 		wantKind(t, "a worker that asks after it", err, errs.NotFound)
 	})
 }

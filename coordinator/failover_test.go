@@ -31,7 +31,7 @@ func (c *cluster) auto() (alpha, beta *fakeWorker) {
 
 func (c *cluster) claimAt(m *member, host string, holds uint64) (lease.Answer, error) {
 	req := lease.Request{Claims: []lease.Claim{{Workload: "redis", Epoch: 1, Holds: holds}}}
-	reply, err := m.Leases(link.WithPeer(c.t.Context(), pki.Worker(host)), req)
+	reply, err := m.API().Leases(link.WithPeer(c.t.Context(), pki.Worker(host)), req)
 	return reply["redis"], err
 }
 
@@ -105,7 +105,7 @@ func TestALeaseThatWasNotConfirmedProvesNothing(t *testing.T) {
 			t.Error("it does not say why")
 		}
 		req := lease.Request{Claims: []lease.Claim{{Workload: "redis", Epoch: 1, Trouble: "no BPF"}}}
-		must(c.leader().Leases(link.WithPeer(t.Context(), pki.Worker("alpha")), req))(t)
+		must(c.leader().API().Leases(link.WithPeer(t.Context(), pki.Worker("alpha")), req))(t)
 		if why := c.why(reason.LeaseRefused); !strings.Contains(why.Text, "no BPF") {
 			t.Errorf("of a host that cannot enforce it, it says %+v", why)
 		}

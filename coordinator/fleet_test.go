@@ -248,7 +248,7 @@ func TestHostsLeaveAFollowerThatIsCutOffBeforeTheyCountAsSilent(t *testing.T) {
 			return time.Now().After(end)
 		})
 		other := api.NewPulse(1, 0, api.Heartbeat{}, f.hosts["h-00001"].hb)
-		if _, err := f.coordinators["c3"].Pulse(link.WithPeer(t.Context(), pki.Worker("h-00000")), other); err == nil {
+		if _, err := f.coordinators["c3"].API().Pulse(link.WithPeer(t.Context(), pki.Worker("h-00000")), other); err == nil {
 			t.Error("a host has spoken for another")
 		}
 	})

@@ -2,10 +2,10 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/internal/archive"
 	"drover/coordinator/internal/backups"
 	"drover/coordinator/internal/base"
@@ -26,7 +26,6 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/internal/takeover"
 	"drover/coordinator/operation"
-	"drover/internal/errs"
 	"drover/internal/wait"
 )
 
@@ -51,6 +50,7 @@ type lead struct {
 	backups      *backups.Backups
 	health       *health.Health
 	operations   *operation.Runner
+	calls        api.Calls // answers from the parts above
 }
 
 // newLead returns the parts for a term that ends with ctx.
@@ -83,28 +83,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
 	l.operations = operation.New(ctx, c.API(), operationsLeader{n, l})
+	l.calls = newService(c, l)
 	return l
-}
-
-// asLeader calls f with the leader's parts, or returns errs.Unavailable if this coordinator does not lead, or if the
-// end of its lead cancels f.
-func asLeader[T any](c *Coordinator, f func(*lead) (T, error)) (none T, err error) {
-	l := c.lead.Load()
-	if l == nil {
-		return none, c.node.NoLeader()
-	}
-	out, err := f(l)
-	if errors.Is(err, context.Canceled) && l.fleet.Lead.Err() != nil {
-		err = errs.New(errs.Unavailable, "coordinator %s stopped leading meanwhile: %w", c.cfg.Name, err).
-			WithNext("it may be done in part: repeat the command")
-	}
-	return out, err
-}
-
-// doAsLeader is like asLeader, for a call without a result.
-func doAsLeader(c *Coordinator, f func(*lead) error) error {
-	_, err := asLeader(c, func(l *lead) (struct{}, error) { return struct{}{}, f(l) })
-	return err
 }
 
 // receiver returns the part that processes heartbeats, or nil if this coordinator does not lead.

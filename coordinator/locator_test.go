@@ -73,7 +73,7 @@ func TestCoordinatorsGetNewAddresses(t *testing.T) {
 
 		c.restartAt("7201", nil, "c3") // an address that it had before
 		c.settled()
-		token := must(pki.ParseToken(must(c.leader().NewToken(t.Context(), "worker", time.Hour))(t).Token))(t)
+		token := must(pki.ParseToken(must(c.leader().API().NewToken(t.Context(), "worker", time.Hour))(t).Token))(t)
 		if want := []string{"c1:4", "c2:4", "c3:7201"}; !slices.Equal(token.Addresses, want) {
 			t.Errorf("a token names %v, want %v", token.Addresses, want)
 		}
@@ -120,7 +120,7 @@ func TestAHostIsToldTheAddressesOnlyWhenItMayLackThem(t *testing.T) {
 		told := func(base uint64) []string {
 			id++
 			ctx := link.WithPeer(t.Context(), pki.Worker("alpha"))
-			return must(leader.Pulse(ctx, api.NewPulse(id, base, hb, hb)))(t).Coordinators
+			return must(leader.API().Pulse(ctx, api.NewPulse(id, base, hb, hb)))(t).Coordinators
 		}
 		told(0)
 		c.waitFor("the list is complete", func() bool { return len(told(id)) == 3 })
@@ -205,7 +205,7 @@ func TestARebuildCountsVotesAndSeesAnUnappliedLog(t *testing.T) {
 		id, _ := c.enter("c3", "coordinator", "c3:7201")
 		c.waitFor("c2 knows of it", func() bool { return len(c.coordinators["c2"].node.View().Members) == 3 })
 		c2 := c.halt("c2")[0]
-		c.coordinators["c1"].NewToken(t.Context(), "worker", time.Hour) // only c1's log gets it
+		c.coordinators["c1"].API().NewToken(t.Context(), "worker", time.Hour) // only c1's log gets it
 		c1 := c.halt("c1")[0]
 		c.start(Config{Name: "c3", Identity: id, Authority: c.authority})
 		must(Rebuild(t.Context(), c2, RebuildOptions{Off: []string{"c1"}, DryRun: true}))(t) // c3 makes no majority

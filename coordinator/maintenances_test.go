@@ -78,7 +78,7 @@ func TestAMaintenanceSurvivesItsLeader(t *testing.T) {
 			c.maintained(func(m api.Maintenance) bool { return m.Hosts[0].Step == step })
 			c.kill(c.leader())
 			c.maintained(isDone)
-			for _, h := range must(c.leader().Hosts(t.Context()))(t) {
+			for _, h := range must(c.leader().API().Hosts(t.Context()))(t) {
 				if on := c.world.runsOn("of-" + h.Name); h.Cordoned || strings.Count(h.Facts.Boot, "+") != 1 || on != h.Name {
 					t.Errorf("%s: its workload is on %q: %+v", step, on, h)
 				}
@@ -103,7 +103,7 @@ func TestWorkloadsGoToHostsThatAreDone(t *testing.T) {
 		if !slices.ContainsFunc(c.leader().node.View().Audit, audited) {
 			t.Error("the audit trail does not say who asked for which command")
 		}
-		seen := fmt.Sprint(must(c.leader().Maintenances(link.WithPeer(t.Context(), callers["mover"])))(t))
+		seen := fmt.Sprint(must(c.leader().API().Maintenances(link.WithPeer(t.Context(), callers["mover"])))(t))
 		if strings.Contains(seen, "secret") || strings.Contains(seen, "reboot") {
 			t.Errorf("a mover sees %s", seen)
 		}

@@ -47,34 +47,3 @@ func (o operationsLeader) Entitled(person string, need api.Need) error {
 func (o operationsLeader) HasHeardHosts() bool { return !o.lead.protection.View(time.Now()).Early() }
 
 func (o operationsLeader) Changed() { o.lead.status.Invalidate() }
-
-func (s service) Submit(ctx context.Context, req api.OperationRequest) (api.Operation, error) {
-	if err := require(ctx, req.Need(), "use the recovery key"); err != nil {
-		return api.Operation{}, err
-	}
-	return asLeader(s.Coordinator, func(l *lead) (api.Operation, error) { return l.operations.Submit(ctx, req) })
-}
-
-func (s service) Operations(ctx context.Context) ([]api.Operation, error) {
-	return asLeader(s.Coordinator, func(l *lead) ([]api.Operation, error) { return l.operations.Operations(ctx) })
-}
-
-func (s service) Operation(ctx context.Context, id string) (api.Operation, error) {
-	return asLeader(s.Coordinator, func(l *lead) (api.Operation, error) { return l.operations.Operation(ctx, id) })
-}
-
-func (s service) WatchOperation(ctx context.Context, id string, f func(api.Operation) error) error {
-	return doAsLeader(s.Coordinator, func(l *lead) error { return l.operations.WatchOperation(ctx, id, f) })
-}
-
-func (s service) CancelOperation(ctx context.Context, id string) (api.Operation, error) {
-	return asLeader(s.Coordinator, func(l *lead) (api.Operation, error) { return l.operations.CancelOperation(ctx, id) })
-}
-
-func (s service) RecoverSite(ctx context.Context, req api.SiteRequest, f func(api.SiteResult) error) error {
-	return doAsLeader(s.Coordinator, func(l *lead) error { return l.operations.RecoverSite(ctx, req, f) })
-}
-
-func (s service) StopSite(ctx context.Context, req api.SiteRequest) error {
-	return doAsLeader(s.Coordinator, func(l *lead) error { return l.operations.StopSite(ctx, req) })
-}

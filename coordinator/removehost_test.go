@@ -82,7 +82,7 @@ func TestNobodyIsAdvisedToStartAServiceOnARemovedHost(t *testing.T) {
 		end := &workload.End{Cause: workload.HostDown, Restarting: true}
 		must(0, c.leader().node.Record(t.Context(), record.WorkloadExited{Name: "redis", Epoch: 1, Lost: true, End: end}))(t)
 		must(c.off("alpha"))(t)
-		_, err := c.leader().lead.Load().lifecycle.StartAgain(t.Context(), "redis")
+		_, err := c.leader().lead.Load().lifecycle.StartWorkload(t.Context(), "redis")
 		wantKind(t, "a start", err, errs.Conflict)
 		for _, next := range []string{c.why(reason.WorkloadLost).Command, errs.NextOf(err)} {
 			if next == "" || strings.Contains(next, "drover start") {

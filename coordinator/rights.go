@@ -45,7 +45,7 @@ func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOption
 			cancel(mayNotReadLogs(p))
 		}
 	}()
-	err := s.Coordinator.Logs(ctx, name, opts, w)
+	err := s.lifecycle.Logs(ctx, name, opts, w)
 	if cause := context.Cause(ctx); cause != nil && errs.KindOf(cause) == errs.Forbidden {
 		return cause
 	}
@@ -54,7 +54,7 @@ func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOption
 
 // Drills leaves out what the commands of probes have printed, unless the caller may read logs.
 func (s service) Drills(ctx context.Context, name string) ([]api.Drill, error) {
-	all, err := s.Coordinator.Drills(ctx, name)
+	all, err := s.drills.Drills(ctx, name)
 	if base.MayReadLogs(ctx, s.node) {
 		return all, err
 	}
@@ -80,7 +80,7 @@ func (s service) Continue(ctx context.Context, name string, o api.ContinueOption
 			return api.Workload{}, err
 		}
 	}
-	w, err := s.Coordinator.Continue(ctx, name, o)
+	w, err := s.lifecycle.Continue(ctx, name, o)
 	return status.Redacted(ctx, w), err
 }
 
@@ -99,7 +99,7 @@ func (s service) SteerPlan(ctx context.Context, name string, to api.PlanState) (
 	if err != nil {
 		return api.Plan{}, err
 	}
-	return s.Coordinator.SteerPlan(ctx, name, to)
+	return s.plans.SteerPlan(ctx, name, to)
 }
 
 // Cordon lets only admins reopen a host that a maintenance drains, because the maintenance then fails.
@@ -112,24 +112,41 @@ func (s service) Cordon(ctx context.Context, host string, on bool) (api.Host, er
 			}
 		}
 	}
-	return s.Coordinator.Cordon(ctx, host, on)
+	return s.plans.Cordon(ctx, host, on)
+}
+
+// ChangeUnmanaged lets only admins change the rules that hold for all hosts.
+func (s service) ChangeUnmanaged(ctx context.Context, change api.UnmanagedChange) (api.UnmanagedRules, error) {
+	if change.Refuse != nil || len(change.Hosts) == 0 {
+		if err := require(ctx, api.NeedAdmin, "change the cluster's rules for unmanaged services"); err != nil {
+			return api.UnmanagedRules{}, err
+		}
+	}
+	return s.discovery.Change(ctx, change)
+}
+
+// Submit requires the role that the request takes.
+func (s service) Submit(ctx context.Context, req api.OperationRequest) (api.Operation, error) {
+	if err := require(ctx, req.Need(), "use the recovery key"); err != nil {
+		return api.Operation{}, err
+	}
+	return s.operations.Submit(ctx, req)
 }
 
 // Migrate admits a move that a person asks for, and remembers why if it is refused.
 func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
-	m, err := s.Coordinator.Migrate(ctx, req)
-	w, missing := s.node.Workload(req.Workload)
-	if l := s.lead.Load(); l != nil && missing == nil {
-		l.status.NoteRefusal(w, err, time.Now().UTC())
+	m, err := s.moves.Migrate(ctx, req)
+	if w, missing := s.node.Workload(req.Workload); missing == nil {
+		s.status.NoteRefusal(w, err, time.Now().UTC())
 	}
 	return m, err
 }
 
 // Remove forgets the workload's last refusal when a copy is removed, because that copy is a common cause.
 func (s service) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
-	stays, err := s.Coordinator.Remove(ctx, name, o)
-	if l := s.lead.Load(); l != nil && err == nil {
-		l.status.NoteRefusal(record.Workload{Name: name}, nil, time.Now())
+	stays, err := s.lifecycle.Remove(ctx, name, o)
+	if err == nil {
+		s.status.NoteRefusal(record.Workload{Name: name}, nil, time.Now())
 	}
 	return stays, err
 }

@@ -19,7 +19,7 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		c.addHost("beta")
 		c.run("db", "alpha")
 		says := func(step api.ShutdownStep) (string, error) {
-			return c.leader().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), step)
+			return c.leader().API().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), step)
 		}
 		stands := func(when, on string, cordoned bool) {
 			t.Helper()

@@ -237,7 +237,7 @@ func TestTheRecoveryOfASiteEndsWhenItIsStoppedOrItsAuthorLosesTheRole(t *testing
 			ada := c.leader().node.View().Operators["ada"]
 			eve := api.Operator{Name: "eve", Role: "admin", Key: pki.Format(must(pki.NewKey())(c.t).PublicKey())}
 			ada.Role = "mover"
-			return errors.Join(c.leader().SetOperator(c.t.Context(), eve), c.leader().SetOperator(c.t.Context(), ada))
+			return errors.Join(c.leader().API().SetOperator(c.t.Context(), eve), c.leader().API().SetOperator(c.t.Context(), ada))
 		},
 	} {
 		inBubble(t, 1, func(t *testing.T, c *cluster) {

@@ -179,7 +179,7 @@ func TestAStartOfWhatItsHostHasForgottenSaysHowToGoOn(t *testing.T) {
 		c.world.mu.Lock()
 		delete(beta.trees, "redis")
 		c.world.mu.Unlock()
-		_, err := c.leader().lead.Load().lifecycle.StartAgain(t.Context(), "redis")
+		_, err := c.leader().lead.Load().lifecycle.StartWorkload(t.Context(), "redis")
 		if wantKind(t, "its start", err, errs.NotFound); !strings.Contains(errs.NextOf(err), "drover rm redis") {
 			t.Fatal(err, errs.NextOf(err))
 		}

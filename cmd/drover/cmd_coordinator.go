@@ -105,7 +105,7 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 // silently create a second cluster with the same name.
 func forgetFounding(ctx context.Context, c *coordinator.Coordinator, file string) {
 	founded := func() bool {
-		st, err := c.Cluster(ctx)
+		st, err := c.API().Cluster(ctx)
 		return err == nil && st.Name != ""
 	}
 	if wait.Until(ctx, 100*time.Millisecond, founded) {

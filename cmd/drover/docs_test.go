@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,7 +32,7 @@ func TestDocuments(t *testing.T) {
 	for file, parts := range map[string]map[string]string{
 		"architecture.md":    {"diagram": diagramDoc(), "table": tableDoc(), "programs": programsDoc()},
 		"services.md":        {"final-states": finalStatesDoc()},
-		"security.md":        {"routes": routesDoc()},
+		"security.md":        {"routes": routesDoc(t)},
 		"troubleshooting.md": {"codes": codesDoc()},
 		"reference.md": {
 			"verbs": verbsDoc(), "exit-codes": exitsDoc(),
@@ -203,8 +204,16 @@ func tableDoc() string {
 	return b.String()
 }
 
-// routesDoc says of each call of the coordinators who may make it.
-func routesDoc() string {
+// routesDoc says of each call of the coordinators who may make it. Calls keep their places in the page, and new ones come last.
+func routesDoc(t *testing.T) string {
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "security.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	place := func(r api.Route) int {
+		before, _, _ := strings.Cut(string(page), "| `"+r.Pattern+"` |")
+		return len(before)
+	}
 	columns := []struct {
 		title string
 		who   pki.Principal
@@ -221,7 +230,7 @@ func routesDoc() string {
 		b.WriteString(" " + c.title + " |")
 	}
 	b.WriteString("\n|---|" + strings.Repeat("---|", len(columns)) + "\n")
-	for _, r := range api.Routes {
+	for _, r := range slices.SortedStableFunc(slices.Values(api.Routes), func(a, b api.Route) int { return place(a) - place(b) }) {
 		fmt.Fprintf(&b, "| `%s` |", r.Pattern)
 		for _, c := range columns {
 			if r.Need.Admits(c.who) {

@@ -1,7 +1,7 @@
 // Package api defines the coordinator's API: its calls, their types, and an HTTP client and handler that run over an
 // SSH channel. Commands and workers use it. It does not import the coordinator.
 //
-// Start with Calls and the table in routes.go, from which the client, the handler and the table of roles are made.
+// Start with Calls, from which the client, the handler and the table of roles are made.
 //
 // Some routes are outside that table. Only coordinators may call them, and they are never forwarded:
 //
@@ -110,8 +110,8 @@ type Copy struct {
 
 // RemoveOptions say what to remove of a workload.
 type RemoveOptions struct {
-	Host  string `json:"host,omitempty"`  // remove only the remains on this host; "" removes the workload
-	Force bool   `json:"force,omitempty"` // end running and fenced trees first
+	Host  string `json:"host,omitempty" drover:"host"` // remove only the remains on this host; "" removes the workload
+	Force bool   `json:"force,omitempty"`              // end running and fenced trees first
 }
 
 // Removal lists what remains of a removed workload.
@@ -143,17 +143,17 @@ type Directory struct {
 
 // ContinueOptions say which tree of a workload is to run.
 type ContinueOptions struct {
-	Host  string `json:"host,omitempty"`  // "" is the owner
-	Force bool   `json:"force,omitempty"` // make Host the owner
+	Host  string `json:"host,omitempty" drover:"host"` // "" is the owner
+	Force bool   `json:"force,omitempty"`              // make Host the owner
 	// Off names the owner to declare it switched off or permanently disconnected. It is required if the owner does not
 	// answer.
-	Off string `json:"off,omitempty"`
+	Off string `json:"off,omitempty" drover:"host"`
 }
 
 // RunRequest starts or adopts a workload.
 type RunRequest struct {
 	Spec workload.Spec `json:"spec"`
-	Host string        `json:"host"` // "" lets the coordinator place it (kind run only)
+	Host string        `json:"host" drover:"host"` // "" lets the coordinator place it (kind run only)
 	// Labels are set on the new workload.
 	Labels labels.Set `json:"labels,omitempty"`
 	Group  string     `json:"group,omitempty"`
@@ -166,7 +166,7 @@ type RunRequest struct {
 // MigrateRequest asks for one migration.
 type MigrateRequest struct {
 	Workload string                `json:"workload"`
-	To       string                `json:"to"` // a host, or "anywhere"
+	To       string                `json:"to" drover:"host"` // a host, or "anywhere"
 	Options  workerapi.MoveOptions `json:"options"`
 	Plan     string                `json:"plan,omitempty"`
 	Set      *SetRequest           `json:"set,omitempty"`

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"time"
 
 	"drover/internal/crypto/keyring"
@@ -32,7 +31,7 @@ func (c PointChoice) Check() (err error) {
 // FetchRequest asks for an off-site point on a host.
 type FetchRequest struct {
 	PointChoice
-	To string `json:"to,omitempty"` // "" is the host with most free memory that reaches the target
+	To string `json:"to,omitempty" drover:"host"` // "" is the host with most free memory that reaches the target
 }
 
 // Fetching is the progress of a fetch.
@@ -67,17 +66,4 @@ type OffsiteHealth struct {
 	// off-site point, or zero if it has none.
 	Oldest string    `json:"oldest"`
 	Newest time.Time `json:"newest,omitzero"`
-}
-
-type offsiteCall struct {
-	Workload string `json:"workload,omitempty"`
-	From     string `json:"from"`
-}
-
-func (c offsiteCall) check() error {
-	_, _, err := workerapi.SplitTarget(c.From)
-	if c.Workload != "" {
-		err = cmp.Or(err, validWorkload(c.Workload))
-	}
-	return err
 }

@@ -29,8 +29,8 @@ const (
 // BackupSchedule says how often the leader sends a backup of the record to hosts.
 type BackupSchedule struct {
 	Every time.Duration  `json:"every_ns"`
-	Keep  retention.Rule `json:"keep,omitempty"` // besides the newest; without a rule, all stay
-	To    []string       `json:"to,omitempty"`   // each host gets each backup; in a request, none lets the leader choose
+	Keep  retention.Rule `json:"keep,omitempty"`             // besides the newest; without a rule, all stay
+	To    []string       `json:"to,omitempty" drover:"host"` // each host gets each backup; in a request, none lets the leader choose
 }
 
 // Check validates a schedule.
@@ -83,7 +83,7 @@ type TakeOverRequest struct {
 	Keys       keyring.Secret `json:"keys,omitempty"`
 	Protection *Protection    `json:"protection,omitempty"`
 	// Off are machines that are switched off: silent hosts, and hosts of the old cluster that have not joined.
-	Off []string `json:"off,omitempty"`
+	Off []string `json:"off,omitempty" drover:"host"`
 	// Reason says how the caller knows that no machine outside the cluster runs the workload. Only a tree that is running
 	// needs none.
 	Reason string `json:"reason,omitempty"`
@@ -100,8 +100,4 @@ type TakenOver struct {
 	Already   bool           `json:"already,omitempty"` // the record had it
 	DryRun    bool           `json:"dry_run,omitempty"`
 	Notes     []string       `json:"notes,omitempty"`
-}
-
-type namesCall struct {
-	Workloads []string `json:"workloads,omitempty"`
 }

@@ -62,11 +62,11 @@ func (p Probing) Same(q Probing) bool {
 
 // DrillRequest describes a drill. Exactly one of Workloads, Host and Groups must be set.
 type DrillRequest struct {
-	Workloads []string  `json:"workloads,omitempty"` // these workloads
-	Host      string    `json:"host,omitempty"`      // all protected workloads of this host
-	Groups    []Group   `json:"groups,omitempty"`    // a site's groups, in order, with their own probes
-	Point     time.Time `json:"point,omitzero"`      // use the newest point at or before this time; zero for the newest
-	To        string    `json:"to,omitempty"`        // a host that keeps the points; "" is any
+	Workloads []string  `json:"workloads,omitempty"`          // these workloads
+	Host      string    `json:"host,omitempty" drover:"host"` // all protected workloads of this host
+	Groups    []Group   `json:"groups,omitempty"`             // a site's groups, in order, with their own probes
+	Point     time.Time `json:"point,omitzero"`               // use the newest point at or before this time; zero for the newest
+	To        string    `json:"to,omitempty" drover:"host"`   // a host that keeps the points; "" is any
 	Probing             // defaults to the probes of each workload's protection
 }
 

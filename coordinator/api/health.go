@@ -12,12 +12,16 @@ import (
 type Watcher interface {
 	// Overview returns a summary of the fleet. It is cheap enough to call every second, because all callers share one
 	// cached snapshot. Without a leader, only Time, Cluster and Health are set.
+	//drover:call POST /v1/overview NeedMember
 	Overview(ctx context.Context, q OverviewQuery) (Overview, error)
 	// Health returns all current problems. It works without a leader.
+	//drover:call GET /v1/health NeedMember
 	Health(ctx context.Context) (Health, error)
 	// Mute excludes the current problems with a code from the health status for a time, or ends such a mute.
+	//drover:call POST /v1/mutes NeedMover
 	Mute(ctx context.Context, req MuteRequest) (Health, error)
 	// Explain returns the state of a subject and the reasons for it. name has the form NAME or KIND/NAME.
+	//drover:call GET /v1/explanation?name NeedMember
 	Explain(ctx context.Context, name string) (Explanation, error)
 }
 

@@ -17,11 +17,15 @@ import (
 type Maintainer interface {
 	// Maintain records a maintenance, which begins at once or with its window. A dry run makes the same checks, numbers
 	// the waves as they would be now, predicts their moves, and records nothing.
+	//drover:call POST /v1/maintenances {spec dry_run,omitempty} NeedAdmin
 	Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error)
+	//drover:call POST /v1/maintenances/{name}/steer {how} NeedAdmin
 	SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error)
 	// Maintenances returns the recorded maintenances, oldest first.
+	//drover:call GET /v1/maintenances NeedMember list
 	Maintenances(ctx context.Context) ([]Maintenance, error)
 	// WatchMaintenance is like WatchMigration, for a maintenance.
+	//drover:call GET /v1/maintenances/{name}/events NeedMember
 	WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error
 }
 
@@ -204,14 +208,4 @@ const (
 	SteerResume Steering = "resume" // hosts that failed go on where they were; no command runs a second time
 	SteerAgain  Steering = "again"  // resume; start over on hosts whose command failed, or else on late hosts
 	SteerSkip   Steering = "skip"   // resume without the hosts that failed
-)
-
-type (
-	maintainCall struct {
-		Spec   MaintenanceSpec `json:"spec"`
-		DryRun bool            `json:"dry_run,omitempty"`
-	}
-	steeringCall struct {
-		How Steering `json:"how"`
-	}
 )

@@ -17,14 +17,19 @@ import (
 type Operating interface {
 	// Submit checks a request, and begins its operation. It returns the existing operation if one has the request's ID, or
 	// if an equal request is under way. A dry run ends with the check, and is not recorded.
+	//drover:call POST /v1/operations NeedOperator
 	Submit(ctx context.Context, req OperationRequest) (Operation, error)
 	// Operations lists the recorded operations without their reports, the newest first.
+	//drover:call GET /v1/operations NeedMember list
 	Operations(ctx context.Context) ([]Operation, error)
 	// Operation returns an operation with its reports so far.
+	//drover:call GET /v1/operations/{name} NeedOperator
 	Operation(ctx context.Context, id string) (Operation, error)
 	// WatchOperation is like WatchMigration, for an operation. Each value has only the reports that are new to this call.
+	//drover:call GET /v1/operations/{name}/events NeedOperator
 	WatchOperation(ctx context.Context, id string, f func(Operation) error) error
 	// CancelOperation asks an operation to end, and returns at once. It does nothing to one that has ended.
+	//drover:call POST /v1/operations/{name}/cancel NeedOperator
 	CancelOperation(ctx context.Context, id string) (Operation, error)
 }
 

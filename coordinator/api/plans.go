@@ -52,7 +52,7 @@ func (s PlanSpec) Drained() []string {
 // PlanItem is one wanted move.
 type PlanItem struct {
 	Workload string                `json:"workload"`
-	To       string                `json:"to"` // a host, or "anywhere"
+	To       string                `json:"to" drover:"host"` // a host, or "anywhere"
 	Options  workerapi.MoveOptions `json:"options"`
 }
 
@@ -102,7 +102,7 @@ const LeaveClientsLabel = "drover/leave-clients"
 
 // DrainRequest empties hosts.
 type DrainRequest struct {
-	Host        string                `json:"host"`
+	Host        string                `json:"host" drover:"host"`
 	Deadline    time.Duration         `json:"deadline_ns,omitempty"`
 	MaxParallel int                   `json:"max_parallel,omitempty"`
 	DryRun      bool                  `json:"dry_run,omitempty"`

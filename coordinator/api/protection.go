@@ -24,9 +24,9 @@ const (
 
 // Protection sets how often restore points are taken and where they are stored.
 type Protection struct {
-	Every time.Duration  `json:"every_ns"`       // from one point to the next, MinEvery to MaxEvery
-	Keep  retention.Rule `json:"keep,omitempty"` // which are kept besides the newest
-	To    []string       `json:"to,omitempty"`   // hosts that may keep them; none: any host
+	Every time.Duration  `json:"every_ns"`                   // from one point to the next, MinEvery to MaxEvery
+	Keep  retention.Rule `json:"keep,omitempty"`             // which are kept besides the newest
+	To    []string       `json:"to,omitempty" drover:"host"` // hosts that may keep them; none: any host
 	// Copies is the number of hosts that store each point, from 1 to MaxCopies.
 	Copies int `json:"copies"`
 	// With lists workloads on the same host that share this protection and get their points at the same instants.
@@ -158,11 +158,11 @@ type PointList struct {
 type RecoverOptions struct {
 	// use the newest point at or before this time; zero for the newest
 	Point time.Time            `json:"point,omitzero"`
-	To    string               `json:"to,omitempty"` // the new host, which fetches the point if needed; "" picks one that has it
+	To    string               `json:"to,omitempty" drover:"host"` // the new host, which fetches the point if needed; "" picks one that has it
 	Final migration.FinalState `json:"final_state,omitempty"`
 	// Off names the workload's host to declare it switched off or permanently disconnected. It is required if the host
 	// does not answer. Reason records how the caller knows.
-	Off    string `json:"off,omitempty"`
+	Off    string `json:"off,omitempty" drover:"host"`
 	Reason string `json:"reason,omitempty"`
 	// FilesOnly starts the workload afresh on the point's files, instead of restoring its processes.
 	FilesOnly bool `json:"files_only,omitempty"`

@@ -24,8 +24,8 @@ type Updated struct {
 // ExamineRequest names a running tree as an adoption would.
 type ExamineRequest struct {
 	Spec   workload.Spec `json:"spec"`
-	Host   string        `json:"host"`
-	Target string        `json:"target"` // as for Doctor
+	Host   string        `json:"host" drover:"host"`
+	Target string        `json:"target" drover:"host"` // as for Doctor
 	// Mode is the kind of move to check. Workload, if set, names an existing workload to check instead of a tree on Host;
 	// all of Spec except ResetConnections is then ignored.
 	Mode     migration.Mode `json:"mode,omitempty"`

@@ -12,7 +12,3 @@ const (
 	ShutdownLate   ShutdownStep = "late"   // time is up; cancel the drain
 	ShutdownOver   ShutdownStep = "over"   // the host is back; cancel the drain and lift the cordon
 )
-
-type shutdownCall struct {
-	Step ShutdownStep `json:"step"`
-}

@@ -103,7 +103,7 @@ type SiteRequest struct {
 	Off    []string  `json:"off,omitempty"`    // hosts that the caller declares off
 	Reason string    `json:"reason,omitempty"` // this and the following fields are as in RecoverOptions
 	Point  time.Time `json:"point,omitzero"`
-	To     string    `json:"to,omitempty"`
+	To     string    `json:"to,omitempty" drover:"host"`
 
 	FilesOnly bool `json:"files_only,omitempty"`
 }
@@ -191,7 +191,7 @@ type RecoverCheck struct {
 	Workloads []string  `json:"workloads"`
 	Off       []string  `json:"off,omitempty"`  // hosts that the caller declares off
 	Point     time.Time `json:"point,omitzero"` // as in RecoverOptions
-	To        string    `json:"to,omitempty"`
+	To        string    `json:"to,omitempty" drover:"host"`
 }
 
 // RecoverForecast is the predicted outcome of recovering one workload.

@@ -14,8 +14,8 @@ import (
 
 // UnmanagedQuery names the hosts to ask.
 type UnmanagedQuery struct {
-	Hosts []string `json:"hosts,omitempty"` // empty means all hosts
-	Own   bool     `json:"own,omitempty"`   // also list the host's own services
+	Hosts []string `json:"hosts,omitempty" drover:"host"` // empty means all hosts
+	Own   bool     `json:"own,omitempty"`                 // also list the host's own services
 	// Project limits Discover to the containers of one compose project, and leaves out the doctor's findings.
 	Project string `json:"project,omitempty"`
 }
@@ -147,7 +147,7 @@ type UnmanagedChange struct {
 	Refuse *bool `json:"refuse,omitempty"`
 	// Hosts selects the lists that the patterns in Add and Remove change: the services that may go down with each named
 	// host or, if Hosts is empty, the services that count as part of every host.
-	Hosts  []string `json:"hosts,omitempty"`
+	Hosts  []string `json:"hosts,omitempty" drover:"host"`
 	Add    []string `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`
 }

@@ -6,7 +6,6 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/rpc/call"
 )
 
 // specOnce asks for a list of workloads whose statuses do not repeat their specs.
@@ -24,25 +23,28 @@ type (
 	}
 )
 
-// listWorkloads is call.List for Calls.Workloads, except that each spec crosses the wire only once.
-func listWorkloads(r call.Row[Calls]) func(context.Context, *http.Client) ([]Workload, error) {
-	r.Add(func(mux *http.ServeMux, pattern string, c Calls) {
-		rpc.HandleList(mux, pattern, func(req *http.Request) ([]any, error) {
-			all, err := c.Workloads(req.Context())
-			out, brief := make([]any, len(all)), req.URL.Query().Has(specOnce)
-			for i := range all {
-				if out[i] = &all[i]; brief {
-					out[i] = briefWorkload{&all[i], briefStatus{Status: &all[i].Status}}
-				}
-			}
-			return out, err
-		})
-	})
-	return func(ctx context.Context, c *http.Client) ([]Workload, error) {
-		all, err := rpc.List[Workload](ctx, c, r.Target("")+"?"+specOnce)
-		for i := range all {
-			all[i].Status.Spec = all[i].Spec
-		}
-		return all, err
+// Workloads gets a list in which each spec crosses the wire only once.
+func (c client) Workloads(ctx context.Context) (all []Workload, err error) {
+	err = rpc.List(ctx, c.http, table.Route("Workloads").Target("")+"?"+specOnce, &all)
+	for i := range all {
+		all[i].Status.Spec = all[i].Spec
 	}
+	return all, err
+}
+
+func serveWorkloads(c Calls, _ string, w http.ResponseWriter, r *http.Request) {
+	if err := rpc.Read(w, r, &rpc.None{}); err != nil {
+		rpc.WriteError(w, err)
+		return
+	}
+	all, err := c.Workloads(r.Context())
+	if !r.URL.Query().Has(specOnce) {
+		rpc.ReplyList(w, all, err)
+		return
+	}
+	brief := make([]briefWorkload, len(all))
+	for i := range all {
+		brief[i] = briefWorkload{&all[i], briefStatus{Status: &all[i].Status}}
+	}
+	rpc.ReplyList(w, brief, err)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"reflect"
 
 	"drover/internal/errs"
 )
@@ -15,68 +16,63 @@ const (
 	maxListValues = 1 << 20
 )
 
-// List gets a JSON array that may be larger than MaxBody, value by value.
-func List[T any](ctx context.Context, c *http.Client, path string) ([]T, error) {
+// List gets a JSON array that may be larger than MaxBody, value by value, into the slice that out points at.
+func List(ctx context.Context, c *http.Client, path string, out any) error {
 	resp, err := do(ctx, c, "GET", path, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer resp.Body.Close()
 	body := &bounded{Reader: resp.Body, left: MaxBody}
 	dec := json.NewDecoder(body)
 	switch first, err := dec.Token(); {
 	case err != nil:
-		return nil, transport(ctx, err)
+		return transport(ctx, err)
 	case first == nil:
-		return nil, nil
+		return nil
 	case first != json.Delim('['):
-		return nil, errs.New(errs.Failed, "the answer to %s is not a list", path)
+		return errs.New(errs.Failed, "the answer to %s is not a list", path)
 	}
-	var each []*T // pointers, because growing a slice of large values is expensive
+	all := reflect.ValueOf(out).Elem()
+	var each []reflect.Value // pointers, because growing a slice of large values is expensive
 	for ; dec.More(); body.left = MaxBody {
 		if len(each) == maxListValues || dec.InputOffset() > maxListBytes {
-			return nil, errs.New(errs.Failed, "the answer to %s has more than %d values or %d bytes", path, maxListValues, maxListBytes)
+			return errs.New(errs.Failed, "the answer to %s has more than %d values or %d bytes", path, maxListValues, maxListBytes)
 		}
-		each = append(each, new(T))
-		if err := dec.Decode(each[len(each)-1]); err != nil {
-			return nil, transport(ctx, err)
+		each = append(each, reflect.New(all.Type().Elem()))
+		if err := dec.Decode(each[len(each)-1].Interface()); err != nil {
+			return transport(ctx, err)
 		}
 	}
 	if _, err := dec.Token(); err != nil { // a truncated list is an error
-		return nil, transport(ctx, err)
+		return transport(ctx, err)
 	}
-	all := make([]T, len(each))
+	all.Set(reflect.MakeSlice(all.Type(), len(each), len(each)))
 	for i, v := range each {
-		all[i] = *v
+		all.Index(i).Set(v.Elem())
 	}
-	return all, nil
+	return nil
 }
 
-// HandleList answers pattern with f's list as a JSON array, without holding all of its text in memory.
-func HandleList[T any](mux *http.ServeMux, pattern string, f func(r *http.Request) ([]T, error)) {
-	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		var all []T
-		_, err := read[None](w, r)
-		if err == nil {
-			all, err = f(r)
+// ReplyList is Reply for a slice. It does not hold all of the JSON array in memory.
+func ReplyList(w http.ResponseWriter, slice any, err error) {
+	if err != nil {
+		WriteError(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	out := bufio.NewWriterSize(w, 64<<10) // it keeps its first error, which Encode returns
+	enc := json.NewEncoder(out)
+	_ = out.WriteByte('[')
+	all := reflect.ValueOf(slice)
+	for i := range all.Len() {
+		if i > 0 {
+			_ = out.WriteByte(',')
 		}
-		if err != nil {
-			WriteError(w, err)
+		if enc.Encode(all.Index(i).Addr().Interface()) != nil {
 			return
 		}
-		w.Header().Set("Content-Type", "application/json")
-		out := bufio.NewWriterSize(w, 64<<10) // it keeps its first error, which Encode returns
-		enc := json.NewEncoder(out)
-		_ = out.WriteByte('[')
-		for i := range all {
-			if i > 0 {
-				_ = out.WriteByte(',')
-			}
-			if enc.Encode(&all[i]) != nil {
-				return
-			}
-		}
-		_ = out.WriteByte(']')
-		_ = out.Flush() // fails only if the client hung up
-	})
+	}
+	_ = out.WriteByte(']')
+	_ = out.Flush() // fails only if the client hung up
 }

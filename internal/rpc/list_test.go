@@ -21,8 +21,9 @@ func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestAListMayBeLargerThanAReply(t *testing.T) {
 	for _, want := range [][]string{{}, slices.Repeat([]string{strings.Repeat("x", MaxBody/16)}, 17)} {
 		mux := http.NewServeMux()
-		HandleList(mux, "GET /all", func(*http.Request) ([]string, error) { return want, nil })
-		got, err := List[string](t.Context(), &http.Client{Transport: inProcess{mux}}, "/all")
+		mux.HandleFunc("GET /all", func(w http.ResponseWriter, _ *http.Request) { ReplyList(w, want, nil) })
+		var got []string
+		err := List(t.Context(), &http.Client{Transport: inProcess{mux}}, "/all", &got)
 		if err != nil || got == nil || !slices.Equal(got, want) {
 			t.Errorf("%d of %d values: %v", len(got), len(want), err)
 		}
@@ -32,7 +33,8 @@ func TestAListMayBeLargerThanAReply(t *testing.T) {
 func TestAListThatBreaksOffIsAnError(t *testing.T) {
 	for _, text := range []string{"", "[", "[1", "[1,", "[1}", "{}", "1"} {
 		says := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, text) })
-		if got, err := List[int](t.Context(), &http.Client{Transport: inProcess{says}}, "/all"); err == nil {
+		var got []int
+		if err := List(t.Context(), &http.Client{Transport: inProcess{says}}, "/all", &got); err == nil {
 			t.Errorf("%q is %v", text, got)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"time"
 
@@ -78,6 +79,11 @@ func Copy(ctx context.Context, c *http.Client, method, path string, in any, w io
 // Stream sends in as JSON and calls f with every value that comes, until the peer ends the stream (nil), fails (its error),
 // breaks off (errs.Unavailable) or f fails (f's error).
 func Stream[T any](ctx context.Context, c *http.Client, method, path string, in any, f func(T) error) error {
+	return StreamOf(ctx, c, method, path, in, reflect.TypeFor[T](), func(v reflect.Value) error { return f(*v.Addr().Interface().(*T)) })
+}
+
+// StreamOf is Stream for values of a type that is known only at run time.
+func StreamOf(ctx context.Context, c *http.Client, method, path string, in any, of reflect.Type, f func(reflect.Value) error) error {
 	resp, err := do(ctx, c, method, path, in)
 	if err != nil {
 		return err
@@ -99,11 +105,11 @@ func Stream[T any](ctx context.Context, c *http.Client, method, path string, in 
 		case l.Beat:
 			continue
 		}
-		var v T
-		if err := json.Unmarshal(l.Value, &v); err != nil {
+		v := reflect.New(of)
+		if err := json.Unmarshal(l.Value, v.Interface()); err != nil {
 			return errs.New(errs.Failed, "read %s: %w", path, err)
 		}
-		if err := f(v); err != nil {
+		if err := f(v.Elem()); err != nil {
 			return err
 		}
 	}
@@ -196,94 +202,93 @@ func WriteError(w http.ResponseWriter, err error) {
 // None is the request or reply of a call that has none.
 type None struct{}
 
-// Handle answers pattern ("POST /v1/x/{id}") with f's reply. The request's body is bounded by MaxBody and unknown fields are
-// refused; an empty body is In's zero value.
+// Handle answers pattern ("POST /v1/x/{id}") with f's reply. It reads the request as Read does.
 func Handle[In, Out any](mux *http.ServeMux, pattern string, f func(r *http.Request, in In) (Out, error)) {
 	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		in, err := read[In](w, r)
-		if err != nil {
+		var in In
+		if err := Read(w, r, &in); err != nil {
 			WriteError(w, err)
 			return
 		}
 		out, err := f(r, in)
-		if err != nil {
-			WriteError(w, err)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(out) // fails only if the client hung up
+		Reply(w, out, err)
 	})
 }
 
-// HandleStream answers pattern with every value f sends, flushed at once, and with a sign of life each second between them.
+// Reply answers a request with err, or with out if err is nil.
+func Reply(w http.ResponseWriter, out any, err error) {
+	if err != nil {
+		WriteError(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(out) // fails only if the client hung up
+}
+
+// ReplyStream answers a request with every value f sends, flushed at once, and with a sign of life each second between them.
 // send may be called from one goroutine at a time and fails once the client is gone.
-func HandleStream[In, T any](mux *http.ServeMux, pattern string, f func(r *http.Request, in In, send func(T) error) error) {
-	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		in, err := read[In](w, r)
-		if err != nil {
-			WriteError(w, err)
+func ReplyStream(w http.ResponseWriter, r *http.Request, f func(ctx context.Context, send func(any) error) error) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	lines := make(chan line)
+	done := make(chan error, 1)
+	go func() {
+		done <- f(ctx, func(v any) error {
+			b, err := json.Marshal(v)
+			if err != nil {
+				return err
+			}
+			select {
+			case lines <- line{Value: b}:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+	}()
+	write := func(l line) bool {
+		if json.NewEncoder(w).Encode(l) != nil {
+			return false
+		}
+		return http.NewResponseController(w).Flush() == nil
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	beat := time.NewTicker(time.Second)
+	defer beat.Stop()
+	for {
+		var ok bool
+		select {
+		case l := <-lines:
+			ok = write(l)
+		case <-beat.C:
+			ok = write(line{Beat: true})
+		case err := <-done:
+			if err != nil {
+				write(line{Err: toWire(err)})
+			} else {
+				write(line{End: true})
+			}
 			return
 		}
-		ctx, cancel := context.WithCancel(r.Context())
-		defer cancel()
-		lines := make(chan line)
-		done := make(chan error, 1)
-		go func() {
-			done <- f(r.WithContext(ctx), in, func(v T) error {
-				b, err := json.Marshal(v)
-				if err != nil {
-					return err
-				}
-				select {
-				case lines <- line{Value: b}:
-					return nil
-				case <-ctx.Done():
-					return ctx.Err()
-				}
-			})
-		}()
-		write := func(l line) bool {
-			if json.NewEncoder(w).Encode(l) != nil {
-				return false
-			}
-			return http.NewResponseController(w).Flush() == nil
+		if !ok {
+			cancel()
+			<-done //nolint:errcheck // nobody is left to tell
+			return
 		}
-		w.Header().Set("Content-Type", "application/x-ndjson")
-		beat := time.NewTicker(time.Second)
-		defer beat.Stop()
-		for {
-			var ok bool
-			select {
-			case l := <-lines:
-				ok = write(l)
-			case <-beat.C:
-				ok = write(line{Beat: true})
-			case err := <-done:
-				if err != nil {
-					write(line{Err: toWire(err)})
-				} else {
-					write(line{End: true})
-				}
-				return
-			}
-			if !ok {
-				cancel()
-				<-done //nolint:errcheck // nobody is left to tell
-				return
-			}
-		}
-	})
+	}
 }
 
-func read[In any](w http.ResponseWriter, r *http.Request) (in In, err error) {
+// Read decodes a request's body into what in points at. The body is bounded by MaxBody and unknown fields are refused; an
+// empty body changes nothing.
+func Read(w http.ResponseWriter, r *http.Request, in any) error {
 	conn := http.NewResponseController(w)
 	if conn.SetReadDeadline(time.Now().Add(bodyWithin)) == nil { // else the caller's connection knows no deadlines
 		defer func() { _ = conn.SetReadDeadline(time.Time{}) }() // fails on a closed connection only
 	}
 	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxBody))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&in); err != nil && !errors.Is(err, io.EOF) {
-		return in, errs.New(errs.Invalid, "request to %s: %w", r.URL.Path, err).WithNext("run the same release of drover at both ends; coordinators are upgraded first")
+	if err := dec.Decode(in); err != nil && !errors.Is(err, io.EOF) {
+		return errs.New(errs.Invalid, "request to %s: %w", r.URL.Path, err).WithNext("run the same release of drover at both ends; coordinators are upgraded first")
 	}
-	return in, nil
+	return nil
 }

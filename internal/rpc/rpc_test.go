@@ -21,6 +21,10 @@ func serve(t *testing.T, mux *http.ServeMux) *http.Client {
 	}}}
 }
 
+func handleStream(mux *http.ServeMux, pattern string, f func(context.Context, func(any) error) error) {
+	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { ReplyStream(w, r, f) })
+}
+
 func TestErrorKeepsKindAndNextStepAcrossTheWire(t *testing.T) {
 	mux := http.NewServeMux()
 	Handle(mux, "POST /x", func(*http.Request, None) (None, error) {
@@ -48,7 +52,7 @@ func TestANameThatWouldChangeThePathIsNotSent(t *testing.T) {
 
 func TestStreamEndsWithItsError(t *testing.T) {
 	mux := http.NewServeMux()
-	HandleStream(mux, "GET /s", func(_ *http.Request, _ None, send func(int) error) error {
+	handleStream(mux, "GET /s", func(_ context.Context, send func(any) error) error {
 		for i := range 3 {
 			if err := send(i); err != nil {
 				return err
@@ -117,7 +121,7 @@ func TestCodesCrossTheWireAndWordingsMeanNothing(t *testing.T) {
 	} {
 		mux := http.NewServeMux()
 		Handle(mux, "POST /x", func(*http.Request, None) (None, error) { return None{}, sent })
-		HandleStream(mux, "POST /s", func(*http.Request, None, func(int) error) error { return sent })
+		handleStream(mux, "POST /s", func(context.Context, func(any) error) error { return sent })
 		c := serve(t, mux)
 		for _, got := range []error{Call(t.Context(), c, "POST", "/x", nil, nil), Stream[int](t.Context(), c, "POST", "/s", nil, nil)} {
 			if !slices.Equal(errs.CausesOf(got), errs.CausesOf(sent)) {

@@ -36,39 +36,34 @@ func (u upgrading) RoundTrip(r *http.Request) (*http.Response, error) {
 	return u.RoundTripper.RoundTrip(r)
 }
 
-// HandleUpgrade answers an Upgrade. It connects the client with the stream that f opens, until either of them ends.
-func HandleUpgrade[In any](mux *http.ServeMux, pattern string, f func(r *http.Request, in In) (io.ReadWriteCloser, error)) {
-	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		in, err := read[In](w, r)
-		if err == nil && r.Header.Get("Upgrade") != upgradeTo {
-			err = errs.New(errs.Invalid, "request to %s: it must ask for an upgrade to %q", r.URL.Path, upgradeTo)
-		}
-		var stream io.ReadWriteCloser
-		if err == nil {
-			stream, err = f(r, in)
-		}
-		if err != nil {
-			WriteError(w, err)
-			return
-		}
-		defer stream.Close()
-		conn, buffered, err := http.NewResponseController(w).Hijack()
-		if err != nil {
-			WriteError(w, errs.New(errs.Failed, "request to %s: %w", r.URL.Path, err))
-			return
-		}
-		defer conn.Close()
-		if _, err := io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+upgradeTo+"\r\n\r\n"); err != nil {
-			return
-		}
-		ctx, end := context.WithCancel(r.Context())
-		defer end()
-		pass := func(to io.Writer, from io.Reader) {
-			_, _ = io.Copy(to, from) // the two ends notice that the stream is cut
-			end()
-		}
-		go pass(stream, buffered)
-		go pass(conn, stream)
-		<-ctx.Done()
-	})
+// ReplyUpgrade answers an Upgrade. It connects the client with the stream that open returns, until either of them ends.
+func ReplyUpgrade(w http.ResponseWriter, r *http.Request, open func() (io.ReadWriteCloser, error)) {
+	if r.Header.Get("Upgrade") != upgradeTo {
+		WriteError(w, errs.New(errs.Invalid, "request to %s: it must ask for an upgrade to %q", r.URL.Path, upgradeTo))
+		return
+	}
+	stream, err := open()
+	if err != nil {
+		WriteError(w, err)
+		return
+	}
+	defer stream.Close()
+	conn, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		WriteError(w, errs.New(errs.Failed, "request to %s: %w", r.URL.Path, err))
+		return
+	}
+	defer conn.Close()
+	if _, err := io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+upgradeTo+"\r\n\r\n"); err != nil {
+		return
+	}
+	ctx, end := context.WithCancel(r.Context())
+	defer end()
+	pass := func(to io.Writer, from io.Reader) {
+		_, _ = io.Copy(to, from) // the two ends notice that the stream is cut
+		end()
+	}
+	go pass(stream, buffered)
+	go pass(conn, stream)
+	<-ctx.Done()
 }

@@ -1,7 +1,7 @@
 // Package api defines a worker's API: its calls, their types, and an HTTP client and handler that run over an SSH
 // channel. It is the only worker package that the coordinator imports.
 //
-// Start with Calls and the table in routes.go, from which the client and the handler are made.
+// Start with Calls, from which the client and the handler are made.
 package api
 
 import (

@@ -49,14 +49,3 @@ type PointFile struct {
 	Modified time.Time `json:"modified,omitzero"`
 	Link     string    `json:"link,omitempty"`
 }
-
-type offsiteCall struct {
-	Workload string `json:"workload,omitempty"`
-	Target   string `json:"target"`
-}
-
-type pointCall struct {
-	Workload string     `json:"workload"`
-	From     PointRef   `json:"from"`
-	Files    FilesQuery `json:"files,omitzero"`
-}

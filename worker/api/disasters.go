@@ -3,7 +3,6 @@ package api
 import (
 	"time"
 
-	"drover/internal/crypto/keyring"
 	"drover/internal/model/retention"
 )
 
@@ -25,8 +24,4 @@ type BackupPiece struct {
 	// Last completes the backup. Keep then says which of the cluster's older ones stay; without a rule, all do.
 	Last bool           `json:"last,omitempty"`
 	Keep retention.Rule `json:"keep,omitempty"`
-}
-
-type keyCall struct {
-	Key keyring.Secret `json:"key,omitempty"`
 }

@@ -8,7 +8,6 @@ import (
 	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 )
 
 // FilesRequest names the restore point whose files a workload is to start on.
@@ -51,14 +50,4 @@ type Disarmed struct {
 type DataSeen struct {
 	Path    string    `json:"path"`
 	Changed time.Time `json:"changed,omitzero"`
-}
-
-type dataCall struct {
-	Dirs []string `json:"dirs"`
-}
-
-type updateCall struct {
-	Spec  workload.Spec   `json:"spec"`
-	Epoch migration.Epoch `json:"epoch"`
-	Grace time.Duration   `json:"grace_ns,omitempty"`
 }

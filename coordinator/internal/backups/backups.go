@@ -43,8 +43,8 @@ func New(n *base.Node, mb *members.Members, f *fleet.Fleet, founding recoverykey
 	return &Backups{node: n, members: mb, fleet: f, founding: founding, hosts: map[string]progress{}}
 }
 
-// Write writes a backup to w.
-func (b *Backups) Write(ctx context.Context, w io.Writer) error {
+// Backup writes a backup to w.
+func (b *Backups) Backup(ctx context.Context, w io.Writer) error {
 	_, data, err := b.take(ctx)
 	for piece := range slices.Chunk(data, 256<<10) {
 		if err == nil {

@@ -71,9 +71,9 @@ func (b *Backups) Run(ctx context.Context) {
 	})
 }
 
-// Schedule sets or ends the schedule, and stores a backup at once. The schedule stays if a host fails to store the
+// ScheduleBackups sets or ends the schedule, and stores a backup at once. The schedule stays if a host fails to store the
 // backup.
-func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backups, error) {
+func (b *Backups) ScheduleBackups(ctx context.Context, s api.BackupSchedule) (api.Backups, error) {
 	if s.Every == 0 {
 		return api.Backups{}, b.node.Record(ctx, record.BackupsSet{})
 	}

@@ -28,8 +28,8 @@ func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Call
 	return w, host, err
 }
 
-// StartAgain starts an ended workload on its owner at a new epoch, which excludes a recovery elsewhere.
-func (l *Lifecycle) StartAgain(ctx context.Context, name string) (api.Workload, error) {
+// StartWorkload starts an ended workload on its owner at a new epoch, which excludes a recovery elsewhere.
+func (l *Lifecycle) StartWorkload(ctx context.Context, name string) (api.Workload, error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return api.Workload{}, err
@@ -119,8 +119,8 @@ func (l *Lifecycle) StartBooted(asking []record.Workload) {
 	}
 }
 
-// Restart replaces a workload's tree by a new one on the same host, or starts one if it has none.
-func (l *Lifecycle) Restart(ctx context.Context, name string, grace time.Duration) (api.Workload, error) {
+// RestartWorkload replaces a workload's tree by a new one on the same host, or starts one if it has none.
+func (l *Lifecycle) RestartWorkload(ctx context.Context, name string, grace time.Duration) (api.Workload, error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return api.Workload{}, err

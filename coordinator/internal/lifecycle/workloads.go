@@ -59,7 +59,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, err
 	}
 	if l.lostAsIs(req) {
-		return l.StartAgain(ctx, req.Spec.Name)
+		return l.StartWorkload(ctx, req.Spec.Name)
 	}
 	placed := l.placing(req)
 	defer placed()

@@ -13,7 +13,7 @@ import (
 // Networks finds and ends the traffic that depends on hosts.
 type Networks interface {
 	Depends(ctx context.Context, hosts []string) []reason.Reason
-	Cut(ctx context.Context, host string) ([]routes.Transit, error)
+	CutPassing(ctx context.Context, host string) ([]routes.Transit, error)
 }
 
 // noteTraffic adds to f the network traffic that still passes through drained hosts that are about to run the command.
@@ -25,7 +25,7 @@ func (ms *Maintenances) noteTraffic(ctx context.Context, m api.Maintenance, f ma
 			continue
 		}
 		if after := m.Spec.CutAfter; after != nil && f.Now.Sub(f.Plan.Ended) >= *after && m.State == api.PlanRunning {
-			if _, err := ms.Networks.Cut(ctx, h.Name); err != nil {
+			if _, err := ms.Networks.CutPassing(ctx, h.Name); err != nil {
 				ms.node.Log.Warn("connections through a drained host could not be reset; retrying", "host", h.Name, "error", err)
 			}
 		}

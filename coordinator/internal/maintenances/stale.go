@@ -33,7 +33,7 @@ const (
 
 // Restarter is the part of the leader that restarts workloads.
 type Restarter interface {
-	Restart(ctx context.Context, name string, grace time.Duration) (api.Workload, error)
+	RestartWorkload(ctx context.Context, name string, grace time.Duration) (api.Workload, error)
 }
 
 // restarts tracks the restarts of stale workloads that this leader has begun for maintenances.
@@ -167,7 +167,7 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 	stale, err := ms.staleOn(ctx, w.Host)
 	if err == nil && len(stale[w.Name]) > 0 {
 		if err = ms.node.Fresh(ctx); err == nil {
-			_, err = ms.lifecycle.Restart(ctx, w.Name, 0)
+			_, err = ms.lifecycle.RestartWorkload(ctx, w.Name, 0)
 		}
 	}
 	after, unsteady := ms.awaitSteady(ctx, w, steadyFor)

@@ -69,8 +69,8 @@ func (ns *Networks) lacks(s *record.State, host string) string {
 // takenWithin is how long Add waits for the hosts. Each needs three heartbeats for the first network.
 const takenWithin = 8 * time.Second
 
-// Add implements api.Calls.
-func (ns *Networks) Add(ctx context.Context, n routes.Network) (api.Network, error) {
+// AddNetwork implements api.Calls.
+func (ns *Networks) AddNetwork(ctx context.Context, n routes.Network) (api.Network, error) {
 	if err := n.Check(); err != nil {
 		return api.Network{}, err
 	}
@@ -124,8 +124,8 @@ func (ns *Networks) chooseMTU(s *record.State, asked int) (int, error) {
 	return mtu, nil
 }
 
-// Remove implements api.Calls.
-func (ns *Networks) Remove(ctx context.Context, name string) error {
+// RemoveNetwork implements api.Calls.
+func (ns *Networks) RemoveNetwork(ctx context.Context, name string) error {
 	return ns.node.Record(ctx, record.NetworkRemove{Name: name})
 }
 

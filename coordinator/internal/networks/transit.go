@@ -20,8 +20,8 @@ import (
 // askWithin bounds a host's search of its conntrack table.
 const askWithin = 10 * time.Second
 
-// Transit returns the connections that a host forwards for workloads on other hosts.
-func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Transit, error) {
+// Passing returns the connections that a host forwards for workloads on other hosts.
+func (ns *Networks) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
 	all, err := ns.ask(ctx, host, workerapi.PassingQuery{})
 	count := 0
 	for _, p := range all {
@@ -82,9 +82,9 @@ const (
 	resetsPass  = 200 * time.Millisecond // how long their resets take to pass the host
 )
 
-// Cut implements api.Calls. The workloads' owners reset the connections while the host still translates their
+// CutPassing implements api.Calls. The workloads' owners reset the connections while the host still translates their
 // addresses, so that the resets reach the peers.
-func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Transit, error) {
+func (ns *Networks) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
 	all, err := ns.ask(ctx, host, workerapi.PassingQuery{List: true})
 	all = slices.DeleteFunc(all, func(p routes.Transit) bool { return p.Count() == 0 })
 	if err != nil || len(all) == 0 {
@@ -146,7 +146,7 @@ func (ns *Networks) Depends(ctx context.Context, hosts []string) (all []reason.R
 
 // through returns a reason for each workload whose traffic passes through a host.
 func (ns *Networks) through(ctx context.Context, host string) []reason.Reason {
-	transit, err := ns.Transit(ctx, host)
+	transit, err := ns.Passing(ctx, host)
 	if err != nil {
 		return []reason.Reason{reason.New(reason.WaitsForHost, "%v", err).WithCommand("ask again in a few seconds")}
 	}

@@ -99,7 +99,7 @@ func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) er
 	case err != nil:
 		return err
 	case st.End != nil && !st.Restartable: // compose has replaced a container that drover had stopped
-		_, err = p.Lifecycle.StartAgain(ctx, w.Name)
+		_, err = p.Lifecycle.StartWorkload(ctx, w.Name)
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, followedWithin)

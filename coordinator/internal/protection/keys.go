@@ -36,8 +36,8 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 	return err
 }
 
-// RotateKeys gives the named workloads, or all, new keys for their next restore points, and returns their names.
-func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, error) {
+// RotatePointKeys gives the named workloads, or all, new keys for their next restore points, and returns their names.
+func (pr *Protector) RotatePointKeys(ctx context.Context, names []string) ([]string, error) {
 	if err := pr.node.Fresh(ctx); err != nil {
 		return nil, err
 	}

@@ -14,8 +14,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Verify has every host read its points of a workload now. A damaged one is replaced by another host's copy.
-func (pr *Protector) Verify(ctx context.Context, name string) (api.Verified, error) {
+// VerifyPoints has every host read its points of a workload now. A damaged one is replaced by another host's copy.
+func (pr *Protector) VerifyPoints(ctx context.Context, name string) (api.Verified, error) {
 	w, err := pr.node.Workload(name)
 	if err != nil {
 		return api.Verified{}, err
