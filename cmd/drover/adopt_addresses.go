@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 )
 
@@ -54,10 +55,10 @@ func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unman
 	specs, projects := map[string]api.Service{}, map[string][]api.Service{}
 	for _, u := range found {
 		for _, s := range u.Services {
-			if adoptable(s) {
+			if s.Adoptable() {
 				specs[s.Spec.Name] = s
 			}
-			if adoptable(s) && s.Project != "" {
+			if s.Adoptable() && s.Project != "" {
 				projects[s.Set] = append(projects[s.Set], s)
 			}
 		}
@@ -75,7 +76,7 @@ func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unman
 			}
 			continue
 		}
-		switch w, err := c.workloadOrSet(ctx, name); {
+		switch w, err := operation.FindMember(ctx, c, name, false); {
 		case errs.KindOf(err) == errs.NotFound:
 			return errs.New(errs.NotFound, "--address names %s, but no service would be adopted under that name", name).
 				WithNext("drover adopt --all --dry-run shows the names")

@@ -13,8 +13,8 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
-	"drover/internal/model/labels"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
@@ -54,9 +54,6 @@ func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err
 	return err
 }
 
-// adoptable reports whether drover adopt --all takes a service.
-func adoptable(s api.Service) bool { return s.Spec != nil && !s.Kept }
-
 // adoption is the result of adopting one service.
 type adoption struct {
 	Host string `json:"host"`
@@ -89,10 +86,23 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 	if err := o.addresses.assign(ctx, c, all); err != nil {
 		return err
 	}
-	done, failures := adoptions{}, 0
+	req := operation.Adoptions(all, like, o.projectFallback)
+	results := map[string]api.Report{}
+	var failed error
+	if !o.dry && len(req.Services) > 0 {
+		var adopted api.Operation
+		adopted, failed = a.adopt(ctx, c, req, like)
+		if adopted.Ended.IsZero() {
+			return failed
+		}
+		for _, r := range adopted.Results() {
+			results[r.Name] = r
+		}
+	}
+	done := adoptions{}
 	for _, u := range all {
 		for _, s := range u.Services {
-			if adoptable(s) && like.Spec.Network != "" {
+			if s.Adoptable() && like.Spec.Network != "" {
 				s.Why = inNetwork(s)
 			}
 			one := adoption{Host: u.Host, Service: s, Result: resultAdopted}
@@ -103,22 +113,18 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 				one.Result = resultLeft
 			case o.dry:
 				one.Result = resultWould
-			case ctx.Err() != nil:
-				continue
+			case results[s.Spec.Name].Workload != nil:
+				s.Spec.Fallback = results[s.Spec.Name].Workload.Spec.Fallback
+			case results[s.Spec.Name].Failure != nil:
+				why := results[s.Spec.Name].Failure
+				one.Result, one.Error, one.Next = resultFailed, why.Error, why.Next
 			default:
-				req := like
-				if s.Project != "" {
-					req.Spec.Fallback = o.projectFallback
-				}
-				s.Spec.Fallback = req.Spec.Fallback
-				if err := a.adoptFound(ctx, c, req, u, s); err != nil {
-					one.Result, one.Error, one.Next, failures = resultFailed, err.Error(), errs.NextOf(err), failures+1
-				}
+				continue // the operation was cancelled before its turn
 			}
 			done = append(done, one)
 		}
 	}
-	unknown := cmp.Or(done.markProjects(ctx, c), allKnown(all))
+	unknown := allKnown(all)
 	if len(done) > 0 || unknown == nil || a.json {
 		if err := a.Show(done); err != nil {
 			return err
@@ -127,13 +133,24 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 	if len(done) == 0 && like.Spec.Fallback != "" {
 		a.Say("note: services that are adopted already keep their fallback; drover update SERVICE --fallback cold changes one")
 	}
-	switch {
-	case ctx.Err() != nil:
-		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to adopt the rest; drover release SERVICE undoes an adoption")
-	case failures > 0:
-		return errs.New(errs.Failed, "%s could not be adopted", render.Plural(failures, "service")).WithNext("fix what is said above, and repeat the command")
+	return cmp.Or(failed, unknown)
+}
+
+// adopt has the leader adopt services that were found, and prints the notes on each. like is what they were to get.
+func (a *app) adopt(ctx context.Context, c *cluster, req api.AdoptRequest, like api.RunRequest) (api.Operation, error) {
+	for _, s := range req.Services {
+		if like.Spec.Fallback != "" && !s.Spec.Traits().Supervised {
+			a.Say("note: %s gets no --fallback, because nothing knows how to start it", s.Spec.Name)
+		}
 	}
-	return unknown
+	return a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: req}, func(r api.Report) error {
+		if r.Workload != nil {
+			for _, note := range r.Workload.Status.Notes {
+				a.Say("note: %s: %s", r.Name, note)
+			}
+		}
+		return nil
+	})
 }
 
 // inNetwork returns the findings of a service that gets an address in a cluster network. The doctor has inspected it without.
@@ -151,37 +168,6 @@ func inNetwork(s api.Service) []workerapi.Finding {
 	return all
 }
 
-// adoptFound adopts one service of a host, as a member of its set.
-func (a *app) adoptFound(ctx context.Context, c *cluster, req api.RunRequest, u api.Unmanaged, s api.Service) error {
-	req.Host, req.Spec.Address = u.Host, s.Spec.Address
-	req.Spec.Name, req.Spec.Kind, req.Spec.Find, req.Spec.FindVolumes = s.Spec.Name, s.Spec.Kind, s.Spec.Find, s.Spec.FindVolumes
-	if req.Spec.Fallback != "" && !req.Spec.Traits().Supervised {
-		req.Spec.Fallback = ""
-		a.Say("note: %s gets no --fallback, because nothing knows how to start it", s.Spec.Name)
-	}
-	if s.Set != "" {
-		set := labels.Set{api.SetLabel: s.Set}
-		req.Labels = set.With(req.Labels)
-		for _, name := range s.With { // first, so that a repetition finds the set's name
-			if w, err := c.Workload(ctx, name); err == nil && w.Labels[api.SetLabel] == "" {
-				if err := c.Label(ctx, api.LabelRequest{Workloads: []string{name}, Set: labels.Set{api.SetLabel: req.Labels[api.SetLabel]}}); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	w, err := c.Run(ctx, req)
-	if errs.KindOf(err) == errs.Conflict && s.Project != "" && req.Spec.Address == "" {
-		if there, _ := c.Workload(ctx, s.Spec.Name); there.Spec.Find == s.Find && there.Owner == u.Host { // it has just joined by itself
-			return nil
-		}
-	}
-	for _, note := range w.Status.Notes {
-		a.Say("note: %s: %s", w.Name, note)
-	}
-	return err
-}
-
 type adoptions []adoption
 
 func (v adoptions) WriteText(w io.Writer) {
@@ -192,7 +178,7 @@ func (v adoptions) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, one := range v {
 		name := "-"
-		if adoptable(one.Service) {
+		if one.Adoptable() {
 			name = one.Spec.Name
 		}
 		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), string(one.Moves), one.Result})
@@ -204,7 +190,7 @@ func (v adoptions) WriteText(w io.Writer) {
 			isNoted := f.Check == "jobs" && one.Result == resultAdopted
 			return isNoted || f.Code == errs.Unprepared || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
 		})
-		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor inspected it without
+		if one.Adoptable() && one.Spec.Address != "" { // the doctor inspected it without
 			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
 				return f.Strands || f.Code == errs.PortsStay
 			})

@@ -12,8 +12,8 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
-	"drover/internal/model/labels"
 	"drover/internal/model/workload"
 )
 
@@ -46,7 +46,7 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 	var p composeProject
 	var hosts []string
 	for _, u := range found {
-		here := composeProject{name: name, host: u.Host, members: projectMembers(workloads, name, u.Host)}
+		here := composeProject{name: name, host: u.Host, members: operation.ProjectMembers(workloads, name, u.Host)}
 		here.fresh = slices.DeleteFunc(u.Services, func(s api.Service) bool {
 			return s.Project != name || s.Spec == nil || slices.ContainsFunc(here.members, func(w api.Workload) bool { return w.Spec.Find == s.Find })
 		})
@@ -54,7 +54,7 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 			p, hosts = here, append(hosts, u.Host)
 		}
 	}
-	moved := slices.IndexFunc(workloads, func(w api.Workload) bool { return w.Labels[api.ProjectLabel] == name })
+	moved := slices.IndexFunc(workloads, func(w api.Workload) bool { return w.Project() == name })
 	switch {
 	case len(hosts) > 1:
 		return p, errs.New(errs.Invalid, "a compose project %s runs on several hosts: %s", name, errs.List(hosts)).WithNext("add --host %s, or another of them", hosts[0])
@@ -63,16 +63,10 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 	case allKnown(found) != nil:
 		return p, allKnown(found)
 	case moved >= 0:
-		return composeProject{name: name, host: workloads[moved].Owner, members: projectMembers(workloads, name, workloads[moved].Owner)}, nil
+		return composeProject{name: name, host: workloads[moved].Owner, members: operation.ProjectMembers(workloads, name, workloads[moved].Owner)}, nil
 	}
 	return p, errs.New(errs.NotFound, "no compose project %s runs on %s", name, cmp.Or(host, "any host")).
 		WithNext("`docker compose ls` lists the names of a host's projects; select any other program by exactly one of --pid, --cgroup, --unit and --container")
-}
-
-func projectMembers(all []api.Workload, project, host string) []api.Workload {
-	return slices.DeleteFunc(slices.Clone(all), func(w api.Workload) bool {
-		return w.Owner != host || cmp.Or(w.Status.ProjectName(), w.Labels[api.ProjectLabel]) != project
-	})
 }
 
 // bestForAddress returns the service that other machines most likely reach at an address, and whether it publishes a port
@@ -112,7 +106,7 @@ func (p composeProject) addressed(given workload.Spec) (string, error) {
 		}
 	}
 	return "", errs.New(errs.Conflict, "project %s is adopted already, without that address", p.name).
-		WithNext("drover release %s leaves it running; then repeat this command", "set/"+cmp.Or(p.members[0].Labels[api.SetLabel], p.name))
+		WithNext("drover release %s leaves it running; then repeat this command", "set/"+cmp.Or(p.members[0].SetName(), p.name))
 }
 
 // adoptProject adopts the running containers of a compose project. Each gets the rest of like too, and one its address.
@@ -133,58 +127,41 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 	if err != nil {
 		return err
 	}
+	req := api.AdoptRequest{Projects: []api.WholeProject{{Name: name, Host: p.host, Labels: like.Labels}}}
 	for _, s := range p.fresh {
-		req := like
-		if s.Spec.Address = trial.Address; s.Name != addressed {
-			s.Spec.Address, req.Spec.Network, req.Spec.Link, req.Spec.Publish = "", "", "", nil
+		one := like
+		s.Spec.Address = trial.Address
+		if s.Name != addressed {
+			s.Spec.Address, one.Spec.Network, one.Spec.Link, one.Spec.Publish = "", "", "", nil
 		}
-		a.Say("adopting %s on %s", s.Spec.Name, p.host)
-		if err := a.adoptFound(ctx, c, req, api.Unmanaged{Host: p.host}, s); err != nil {
-			fix := cmp.Or(errs.NextOf(err), "fix that")
-			if errs.Has(err, errs.NeedsVolume) {
-				fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s --fallback cold`", s.Spec.Name, strings.TrimPrefix(s.Name, "docker:"), p.host)
-			}
-			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).WithNext("%s; then repeat this command", fix)
-		}
+		req.Services = append(req.Services, operation.Adoptee(one, p.host, s))
 	}
-	set, err := markWhole(ctx, c, name, p.host, like.Labels)
+	o, err := a.adopt(ctx, c, req, like)
 	if err != nil {
-		return err
+		return p.notWhole(o, err)
 	}
-	members, err := membersOf(ctx, c, set)
-	if err != nil {
-		return err
-	}
-	return a.Show(render.Set{Name: set, Members: members})
-}
-
-// markWhole labels the workloads of a project on a host as adopted as a whole, and returns the name of their set.
-func markWhole(ctx context.Context, c *cluster, project, host string, more labels.Set) (set string, err error) {
 	all, err := c.Workloads(ctx)
-	if err != nil {
-		return "", err
+	members := operation.ProjectMembers(all, name, p.host)
+	if len(members) == 0 {
+		return cmp.Or(err, noSuch("set", name))
 	}
-	var req api.LabelRequest
-	for _, w := range projectMembers(all, project, host) {
-		set, req.Workloads = cmp.Or(set, w.Labels[api.SetLabel]), append(req.Workloads, w.Name)
-	}
-	req.Set = labels.Set{api.SetLabel: cmp.Or(set, project), api.ProjectLabel: project}.With(more)
-	return req.Set[api.SetLabel], c.Label(ctx, req)
+	return a.Show(render.Set(api.SetNamed(all, members[0].SetName())))
 }
 
-// markProjects calls markWhole for each project of which every container has been adopted.
-func (v adoptions) markProjects(ctx context.Context, c *cluster) (err error) {
-	whole := map[[2]string]bool{}
-	for _, one := range v {
-		if key := [2]string{one.Project, one.Host}; one.Project != "" {
-			soFar, seen := whole[key]
-			whole[key] = (soFar || !seen) && one.Result == resultAdopted
+// notWhole returns the error of a project's adoption, which names the first container that has failed.
+func (p composeProject) notWhole(o api.Operation, failed error) error {
+	for _, r := range o.Results() {
+		i := slices.IndexFunc(p.fresh, func(s api.Service) bool { return s.Spec.Name == r.Name })
+		if r.Failure == nil || i < 0 || o.State != api.OperationFailed {
+			continue
 		}
-	}
-	for key, is := range whole {
-		if is && err == nil {
-			_, err = markWhole(ctx, c, key[0], key[1], nil)
+		err := r.Failure.Err()
+		fix := cmp.Or(errs.NextOf(err), "fix that")
+		if errs.Has(err, errs.NeedsVolume) {
+			container := strings.TrimPrefix(p.fresh[i].Name, "docker:")
+			fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s --fallback cold`", r.Name, container, p.host)
 		}
+		return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", p.name, err).WithNext("%s; then repeat this command", fix)
 	}
-	return err
+	return failed
 }

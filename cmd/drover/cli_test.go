@@ -21,6 +21,7 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/crypto/pki"
 	"drover/internal/testwait"
 	"drover/transfer/link"
@@ -68,8 +69,9 @@ func serve(env *testscript.Env, f api.Coordinator) error {
 		return pki.Principal{Role: pki.RoleOperator, Name: "me", Level: pki.LevelAdmin}, pki.SameKey(k, key.PublicKey())
 	}})
 	calls := server.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
-	h := &http.Server{Handler: api.NewHandler(handingBack{preparing{f}}, func(context.Context, api.Need) error { return nil }), ConnContext: link.ConnContext}
 	ctx, cancel := context.WithCancel(context.Background())
+	leader := operation.Here(ctx, handingBack{preparing{f}})
+	h := &http.Server{Handler: api.NewHandler(leader, func(context.Context, api.Need) error { return nil }), ConnContext: link.ConnContext}
 	served := make(chan error, 2)
 	go func() { served <- server.Serve(ctx, l) }()
 	go func() { served <- h.Serve(calls) }()

@@ -13,16 +13,18 @@ import (
 )
 
 var pageAbort = page{
-	use:   "abort MOVE",
-	short: "roll a move back",
+	use:   "abort MOVE|OPERATION",
+	short: "roll a move back, or cancel an operation",
 	long: `Aborts a move. The target discards its copy and the service continues on the source. This is possible until the commit is recorded; after that, move the service back with drover migrate. A service name selects its current or most recent move.
 
-The command waits for the rollback unless --detach is given. Aborting a move that is already rolled back changes nothing.`,
+The command waits for the rollback unless --detach is given. Aborting a move that is already rolled back changes nothing.
+
+An ID of drover list operations cancels that operation, as ctrl-C does in its command.`,
 	example: `drover abort web
 drover abort web-667m5d3m --reason "wrong host"`,
 	exits: exits{
 		errs.NotFound: "there is no such move, or the service has never moved",
-		errs.Conflict: "the move is already committed",
+		errs.Conflict: "the move is already committed, or the operation is done",
 	},
 }
 
@@ -32,6 +34,11 @@ func (a *app) cmdAbort() *cobra.Command {
 	cmd := a.command(pageAbort, nil)
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		m, err := lastMigrationOf(ctx, c, name)
+		if errs.KindOf(err) == errs.NotFound {
+			if _, unknown := findOperation(ctx, c, name); unknown == nil {
+				return a.abortOperation(ctx, c, name, detach)
+			}
+		}
 		if err != nil {
 			return err
 		}

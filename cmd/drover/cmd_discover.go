@@ -48,7 +48,7 @@ func (a *app) cmdDiscover() *cobra.Command {
 		if err := a.Show(render.Discovered(all)); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(all, func(u api.Unmanaged) bool { return slices.ContainsFunc(u.Services, adoptable) }) {
+		if slices.ContainsFunc(all, func(u api.Unmanaged) bool { return slices.ContainsFunc(u.Services, api.Service.Adoptable) }) {
 			a.Say("\nnothing was changed; drover adopt --all adopts those that have a name")
 		}
 		return allKnown(all)

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -59,7 +58,9 @@ func (a *app) cmdDrill() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			named = union(named, []string{member})
+			if !slices.Contains(named, member) {
+				named = append(named, member)
+			}
 		}
 		if req.Workloads, err = sel.workloadNames(ctx, c, named); err != nil {
 			return err
@@ -122,31 +123,25 @@ func (a *app) cmdDrill() *cobra.Command {
 // drill shows a drill to its end.
 func (a *app) drill(ctx context.Context, c *cluster, req api.DrillRequest) error {
 	d := api.Drill{Began: time.Now(), Asked: req.Point}
-	err := c.Drill(ctx, req, func(p api.DrillProgress) error {
-		d.ID = p.Drill
+	o, failed := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbDrill, Drill: req}, func(report api.Report) error {
+		p := *report.Drill
+		if d.ID != p.Drill { // a later leader has begun anew
+			d.ID, d.Results = p.Drill, nil
+		}
 		i := slices.IndexFunc(d.Results, func(r api.DrillResult) bool { return r.Workload == p.Workload })
 		if i < 0 {
-			i, d.Results = len(d.Results), append(d.Results, api.DrillResult{})
+			i = len(d.Results)
+			d.Results = append(d.Results, api.DrillResult{})
 		}
 		d.Results[i] = p.DrillResult
 		return a.Update(render.DrillProgress{Last: p, All: d.Results})
 	})
-	switch {
-	case errors.Is(err, context.Canceled) || ctx.Err() != nil:
-		return errs.New(errs.Failed, "interrupted: the hosts remove what the drill has made, and the services run on")
-	case err != nil:
-		return err
+	if o.Ended.IsZero() || o.State == api.OperationCancelled || len(d.Results) == 0 {
+		return failed
 	}
 	order := api.Members(req.Groups) // else all are -1
 	slices.SortFunc(d.Results, func(a, b api.DrillResult) int {
 		return cmp.Or(slices.Index(order, a.Workload)-slices.Index(order, b.Workload), strings.Compare(a.Workload, b.Workload))
 	})
-	if err := a.Conclude(render.Drill(d)); err != nil {
-		return err
-	}
-	if failed := len(d.Results) - render.Drill(d).Count(api.DrillPassed, api.DrillSkipped); failed > 0 {
-		return errs.New(errs.Failed, "%d of %s did not pass", failed, render.Plural(len(d.Results), "service")).
-			WithNext("drover show drill/%s", d.ID)
-	}
-	return nil
+	return cmp.Or(a.Conclude(render.Drill(d)), failed)
 }

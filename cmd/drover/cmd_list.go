@@ -19,7 +19,7 @@ drover list moves`,
 
 func (a *app) cmdList() *cobra.Command {
 	cmd := a.cmdWorkloads(pageList)
-	cmd.AddCommand(a.cmdWorkloads(pageWorkloads), a.cmdHosts(), a.cmdMigrations(), a.cmdPlans(), a.cmdMaintenances(),
+	cmd.AddCommand(a.cmdWorkloads(pageWorkloads), a.cmdHosts(), a.cmdMigrations(), a.cmdPlans(), a.cmdMaintenances(), a.cmdOperations(),
 		a.cmdGroups(), a.cmdNetworks(), a.cmdOperators(), a.cmdDrills(), a.cmdListPoints())
 	for _, c := range cmd.Commands() {
 		c.Aliases = append(c.Aliases, strings.TrimSuffix(c.Name(), "s"))

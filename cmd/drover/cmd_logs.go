@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
@@ -57,10 +59,11 @@ func (a *app) cmdLogs() *cobra.Command {
 			defer func() { err = errors.Join(err, shown.Flush()) }()
 			w = shown
 		}
-		if set, err := c.namedSet(ctx, name); err != nil {
+		switch set, err := operation.Find(ctx, c, name); {
+		case err != nil && strings.HasPrefix(name, "set/"): // for a bare name, the call for the logs reports a failure
 			return err
-		} else if len(set.Members) > 0 {
-			return a.setLogs(ctx, c, set, opts, w)
+		case err == nil && set.Name != "":
+			return a.setLogs(ctx, c, render.Set(set), opts, w)
 		}
 		return a.copyLogs(ctx, c, name, opts, w)
 	})

@@ -1,15 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
-	workerapi "drover/worker/api"
 )
 
 var pagePrepare = page{
@@ -29,31 +29,31 @@ func (a *app) cmdPrepare() *cobra.Command {
 	var dryRun bool
 	cmd := a.command(pagePrepare, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		var last api.Preparation
-		req := api.PrepareRequest{Workloads: args[1:], DryRun: dryRun}
-		err := c.Prepare(ctx, c.HostName(ctx, args[0]), req, func(now api.Preparation) error {
+		show := func(now api.Preparation) error {
 			if now.Doing != "" {
 				a.Say("%s", now.Doing)
 				return nil
 			}
 			isFirst := last.Host == ""
-			if last = now; isFirst && !a.json {
+			last = now
+			if isFirst && !a.json {
 				return a.Show(render.Missing(now.Missing))
 			}
 			return nil
-		})
-		if err == nil {
-			err = a.Show(render.Preparation{Preparation: last, DryRun: dryRun})
 		}
-		switch {
-		case err != nil:
-			return err
-		case slices.ContainsFunc(last.Left, func(m workerapi.Missing) bool { return !dryRun || m.ByHand != "" }):
-			return errs.New(errs.Refused, "%s lacks what drover cannot add", last.Host).WithNext("do on %s what is listed, and repeat the command", last.Host)
-		case len(last.Unknown) > 0:
-			return errs.New(errs.Unavailable, "the needs of %s are not known", render.Plural(len(last.Unknown), "service")).
-				WithNext("repeat the command when the listed causes are gone, or name the other services")
+		host := c.HostName(ctx, args[0])
+		if dryRun {
+			if err := c.Prepare(ctx, host, api.PrepareRequest{Workloads: args[1:], DryRun: true}, show); err != nil {
+				return err
+			}
+			return cmp.Or(a.Show(render.Preparation{Preparation: last, DryRun: true}), operation.Unprepared(last, true))
 		}
-		return nil
+		req := api.OperationRequest{Verb: api.VerbPrepare, Target: host, Workloads: args[1:]}
+		o, failed := a.operate(ctx, c, req, func(r api.Report) error { return show(*r.Preparation) })
+		if len(o.Results()) == 0 {
+			return failed
+		}
+		return cmp.Or(a.Show(render.Preparation{Preparation: last}), failed)
 	}))
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only list what is missing")
 	return cmd

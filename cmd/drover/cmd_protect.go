@@ -3,20 +3,16 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/model/reason"
 	"drover/internal/model/retention"
-	"drover/internal/model/workload"
 )
 
 var (
@@ -75,50 +71,10 @@ func (a *app) cmdProtect() *cobra.Command {
 	var probes probeFlags
 	var auto leaseFlags
 	var offsite offsiteFlags
-	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, typed string) (err error) {
-		name, err := c.workloadName(ctx, typed, alone)
-		if err != nil {
-			return err
-		}
-		first := firstProtections{c: c}
-		defer func() { err = first.undo(ctx, err) }()
-		one := func(name string, p api.Protection, named func(string) bool) (none api.Workload, _ error) {
-			if !reset {
-				if err := keepUnnamed(ctx, c, name, &p, named); err != nil {
-					return none, err
-				}
-			}
-			if err := offsite.apply(&p, flags.Changed); err != nil {
-				return none, err
-			}
-			if reset || flags.Changed("keep") {
-				if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
-					return none, err
-				}
-			}
-			if reset || flags.Changed("offsite") || flags.Changed("offsite-keep") {
-				if err := a.mindOffsite(ctx, c, name, p, flags.Changed, force); err != nil {
-					return none, err
-				}
-			}
-			return first.protect(ctx, name, p)
-		}
-		w, with, err := setProtection{p, flags.Changed, alone, reset, one}.apply(ctx, c, name)
-		if err != nil {
-			return err
-		}
-		if a.warn(w.Losses); len(with) > 0 {
-			a.Say("%s is protected with %s", name, strings.Join(with, ", "))
-		}
-		if a.warnOfNoRecoveryKey(ctx, c); detach {
-			return a.Show(render.Workload(w))
-		}
-		for _, other := range with {
-			if _, err := a.firstPoint(ctx, c, other); err != nil {
-				return err
-			}
-		}
-		return a.awaitPoint(ctx, c, name)
+	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, target string) error {
+		asked := api.ProtectRequest{Settings: p, Offsite: offsite.Offsite, Reset: reset, Force: force, Alone: alone, NoWait: detach}
+		flags.Visit(func(f *pflag.Flag) { asked.Given = append(asked.Given, f.Name) })
+		return a.protect(ctx, c, api.OperationRequest{Verb: api.VerbProtect, Target: target, Protect: asked})
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if p.Keep, err = retention.Parse(keep); err != nil {
@@ -154,113 +110,44 @@ func (a *app) cmdProtect() *cobra.Command {
 	return cmd
 }
 
-func (a *app) cmdUnprotect() *cobra.Command {
-	return a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
-		name, err := a.unprotectOthers(ctx, c, typed)
-		if err != nil {
-			return err
+// protect follows a protection until the first restore points are complete.
+func (a *app) protect(ctx context.Context, c *cluster, req api.OperationRequest) error {
+	isWarned := false
+	o, err := a.operate(ctx, c, req, func(r api.Report) error {
+		if r.Passing {
+			return a.Update(render.PointProgress(*r.Workload))
 		}
-		w, err := c.Unprotect(ctx, name)
-		if err != nil {
-			return err
+		if !isWarned {
+			isWarned = true
+			a.warn(r.Workload.Losses)
+			a.warnOfNoRecoveryKey(ctx, c)
 		}
-		if w.Newest != nil {
-			a.Say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", name)
-		}
-		return a.Show(render.Workload(w))
-	}))
-}
-
-// firstPointPoll is the polling interval while waiting for a workload's first restore point.
-const firstPointPoll = 500 * time.Millisecond
-
-// awaited reports whether the wait is over: a restore point exists, or none will come.
-func awaited(w api.Workload) bool {
-	return render.HasPoint(w) && !render.AwaitsOffsite(w) || noPoint(w) != nil
-}
-
-// noPoint returns the reason why a workload will get no restore point, or nil.
-func noPoint(w api.Workload) error {
-	why := reason.Find(w.Reasons, reason.PointsRefused)
-	if why.Code == "" {
-		why = reason.Find(w.Reasons, reason.LeaseRefused)
-	}
-	if why.Code == "" && w.Newest == nil {
-		why = reason.Find(w.Reasons, reason.NoHostForPoints)
-	}
-	if why.Code == "" && render.AwaitsOffsite(w) {
-		why = reason.Find(w.Reasons, reason.OffsiteFailing)
-	}
-	switch {
-	case w.Protection == nil:
-		return errs.New(errs.Conflict, "%s is no longer protected: somebody has ended that", w.Name)
-	case w.Status.State == workload.Exited || w.Status.State == workload.Lost:
-		return errs.New(errs.Conflict, "%s is %s", w.Name, w.Status.State).WithNext("drover show %s", w.Name)
-	case why.Code != "":
-		return errs.New(errs.Failed, "%s", why.Text).WithNext("%s", why.Command)
-	}
-	return nil
-}
-
-// awaitPoint shows a workload until its first restore point is complete.
-func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
-	w, err := a.firstPoint(ctx, c, name)
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	return a.Conclude(render.Workload(w))
+	protected := render.Workload(*o.Results()[0].Workload)
+	if req.Protect.NoWait {
+		return a.Show(protected)
+	}
+	return a.Conclude(protected)
 }
 
-// firstPoint shows the progress of a workload's first restore point, and returns the workload when that is complete.
-func (a *app) firstPoint(ctx context.Context, c *cluster, name string) (api.Workload, error) {
-	var last api.Workload
-	poll := func(from api.Coordinator, f func(api.Workload) error) error {
-		tick := time.NewTicker(firstPointPoll)
-		defer tick.Stop()
-		for {
-			w, err := from.Workload(ctx, name)
-			if err == nil {
-				err = f(w)
-			}
-			if err != nil || awaited(w) {
-				return err
-			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+func (a *app) cmdUnprotect() *cobra.Command {
+	return a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, target string) error {
+		o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbUnprotect, Target: target}, nil)
+		if err != nil {
+			return err
 		}
-	}
-	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Workload) error) error {
-		return client.Watch(ctx, c, poll, awaited, f)
-	})
-	for {
-		select {
-		case e := <-events:
-			if e.note != "" {
-				a.Say("%s", e.note)
-				continue
-			}
-			last = e.value
-			if err := a.Update(render.PointProgress(last)); err != nil {
-				return last, err
-			}
-		case err := <-ended:
-			switch {
-			case ctx.Err() != nil && render.HasPoint(last):
-				return last, errs.New(errs.Failed, "stopped waiting: %s is protected, and its first off-site point is still to come", name).
-					WithNext("drover list points %s", name)
-			case ctx.Err() != nil:
-				return last, errs.New(errs.Failed,
-					"stopped waiting: %s is protected, and its first restore point is still to come", name).
-					WithNext("drover list points %s", name)
-			case err != nil:
-				return last, err
-			case !render.HasPoint(last) || render.AwaitsOffsite(last):
-				return last, noPoint(last)
-			}
-			return last, nil
+		results := o.Results()
+		for _, other := range results[1:] {
+			a.Say("%s of the set is no longer protected", other.Name)
 		}
-	}
+		w := *results[0].Workload
+		if w.Newest != nil {
+			a.Say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", w.Name)
+		}
+		return a.Show(render.Workload(w))
+	}))
 }

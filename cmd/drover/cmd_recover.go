@@ -5,16 +5,15 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 )
 
 var pageRecover = page{
@@ -49,7 +48,7 @@ A site plan recovers groups in order. A group starts when all services of the pr
           - {workload: mail, tcp: 25}
         on_failure: continue    # the default, stop, skips later groups
 
-A recovery in progress continues past its group's time limit. The leader runs a site's recovery, so it goes on if the terminal closes. ctrl-C stops it and leaves recovered services running. Repeat the command to follow or continue it; nothing is recovered twice.`,
+A recovery in progress continues past its group's time limit. The leader runs every recovery, so it goes on if the terminal closes. ctrl-C stops it and leaves recovered services running. Repeat the command to follow or continue it; nothing is recovered twice.`,
 	usual: "host off reason to point files-only dry-run",
 	example: `drover recover web
 drover recover web --off alpha --reason "board burnt, power cut at 14:02"
@@ -66,9 +65,6 @@ drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
 	},
 }
 
-// recoverAtOnce is how many workloads of a host are recovered concurrently.
-const recoverAtOnce = 8
-
 func (a *app) cmdRecover() *cobra.Command {
 	var o api.RecoverOptions
 	var off offHosts
@@ -80,32 +76,26 @@ func (a *app) cmdRecover() *cobra.Command {
 	var from fromFlags
 	cmd := a.command(pageRecover, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		off.know(ctx, c)
-		var err error
-		if site == nil && len(args) > 0 && from.target == "" {
-			if args[0], err = c.workloadName(ctx, args[0], o.Alone); err != nil {
-				return err
-			}
-		}
 		switch {
 		case dry:
 			return a.checkRecover(ctx, c, args, recovering{host, sel}, site, off, o)
 		case site != nil:
-			return a.recoverSite(ctx, c, site, off, o)
+			return a.recoverSite(ctx, c, off.site(site, o))
 		case len(args) == 0:
 			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
-		one := off.only(o)
-		if from.target == "" {
-			a.announceFetch(ctx, c, args[0], o.To)
-		} else if args[0], one, err = from.fetchSet(ctx, a, c, args[0], one); err != nil {
+		req := api.OperationRequest{Verb: api.VerbRecover, Target: args[0], Recover: off.only(o)}
+		if from.target != "" {
+			var err error
+			if req.From, err = from.source(ctx, a, c, args[0], req.Recover); err != nil {
+				return err
+			}
+		}
+		done, err := a.operate(ctx, c, req, a.sayFetches())
+		if err != nil {
 			return err
 		}
-		stop := a.followFetch(ctx, c, args[0])
-		r, err := c.Recover(ctx, args[0], one)
-		stop()
-		if err != nil {
-			return keepAlone(err, args[0], o.Alone)
-		}
+		r := *done.Results()[0].Recovered
 		for _, note := range r.Workload.Status.Notes {
 			a.Say("note: %s", note)
 		}
@@ -167,17 +157,6 @@ func (a *app) cmdRecover() *cobra.Command {
 	return cmd
 }
 
-// announceFetch says that a recovery will take longer, because the host that it goes to has no point yet.
-func (a *app) announceFetch(ctx context.Context, c *cluster, name, to string) {
-	if to == "" {
-		return
-	}
-	w, err := c.Workload(ctx, name)
-	if err == nil && w.Newest != nil && w.Status.State != workload.Running && !slices.Contains(w.Newest.Hosts, c.HostName(ctx, to)) {
-		a.Say("%s has to fetch the restore point from %s first", to, strings.Join(w.Newest.Hosts, " or "))
-	}
-}
-
 // pointTime parses the time of a restore point. A time without a fraction covers the whole second, because points are
 // listed by the second.
 func pointTime(text string, now time.Time) (time.Time, error) {
@@ -194,106 +173,57 @@ type recovering struct {
 	sel  selectorFlag
 }
 
-// recoverSeveral recovers all selected protected workloads, including those that were recovered before.
-func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
-	host, chosen, left, err := c.protectedOn(ctx, which)
-	if err != nil {
-		return err
-	}
-	var results render.Recoveries
-	sets := map[string][]int{} // indexes into chosen; a workload that is in no set has an entry of its own
-	for i, w := range chosen {
-		results = append(results, render.RecoveryResult{Name: w.Name})
-		key := cmp.Or(w.Labels[api.SetLabel], "/"+w.Name)
-		sets[key] = append(sets[key], i)
-	}
-	slots := make(chan struct{}, recoverAtOnce)
-	var work sync.WaitGroup
-	for _, members := range sets {
-		work.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			var back []string // with an earlier member
-			for _, i := range members {
-				if name := chosen[i].Name; slices.Contains(back, name) {
-					w, err := c.Workload(ctx, name)
-					results[i].Record(api.Recovered{Workload: w, Recovery: *cmp.Or(w.Recovery, &api.Recovery{})}, err)
-				} else {
-					r, err := c.Recover(ctx, name, o)
-					results[i].Record(r, err)
-					back = append(back, r.With...)
-				}
-			}
-		})
-	}
-	work.Wait()
-	if err := a.showRecovery(results, len(results), left); err != nil {
-		return err
-	}
-	if failed := results.Failed(); failed > 0 {
-		return errs.New(errs.Failed,
-			"%d of %s of %s could not be recovered", failed, render.Plural(len(results), "service"), cmp.Or(host, which.sel.String())).
-			WithNext("drover show SERVICE says more of each")
-	}
-	return nil
-}
-
-// leftOut are the selected workloads that are not recovered.
-type leftOut struct {
-	unprotected []string
-	ended       []api.Workload
-}
-
-// showRecovery prints a view that has the given number of rows, and then what was left out of it.
-func (a *app) showRecovery(v render.View, rows int, left leftOut) error {
-	if rows > 0 || len(left.ended) == 0 || a.json { // otherwise it would say that none is protected
-		if err := a.Show(v); err != nil {
-			return err
-		}
-	}
-	if len(left.unprotected) > 0 {
-		a.Say("not protected, and so not recovered: %s", strings.Join(left.unprotected, ", "))
-	}
-	for _, w := range left.ended {
-		a.Say("skipped %s, which had %s before; to bring it back anyway: drover recover %[1]s", w.Name, render.ExitOf(w.Status))
-	}
-	return nil
-}
-
-// hadEnded reports whether a workload had ended for good while its host was up.
-func hadEnded(s workload.Status) bool {
-	if s.End == nil || s.State == workload.Lost {
-		return s.State == workload.Exited
-	}
-	return !s.End.Restarting && s.End.Cause != workload.HostDown
-}
-
-// protectedOn returns the host's name, its workloads that can be or have been recovered, and its other workloads.
-func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, chosen []api.Workload, left leftOut, err error) {
+// choose divides the selected workloads.
+func (which recovering) choose(ctx context.Context, c *cluster) (operation.Choice, error) {
 	all, err := which.sel.workloads(ctx, c)
 	if err == nil && len(all) == 0 && !which.sel.Empty() {
 		err = which.sel.matchesNo("service")
 	}
 	if err != nil {
-		return which.host, nil, left, err
+		return operation.Choice{}, err
 	}
-	host = c.HostName(ctx, which.host)
-	known := false
-	for _, w := range all {
-		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch && !hadEnded(w.Status)
-		there := host == "" || w.Owner == host
-		known = known || there
-		switch protected := there && (w.Protection != nil || w.Newest != nil); {
-		case protected && hadEnded(w.Status):
-			left.ended = append(left.ended, w)
-		case recovered || protected:
-			chosen = append(chosen, w)
-		case there:
-			left.unprotected = append(left.unprotected, w.Name)
+	choice := operation.Choose(all, c.HostName(ctx, which.host))
+	if len(choice.Chosen)+len(choice.Ended)+len(choice.Unprotected) == 0 {
+		_, err = c.knownHost(ctx, which.host)
+	}
+	return choice, err
+}
+
+// recoverSeveral recovers all selected protected workloads, including those that were recovered before.
+func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
+	choice, err := which.choose(ctx, c)
+	if err != nil {
+		return err
+	}
+	var results render.Recoveries
+	if len(choice.Chosen) == 0 {
+		return a.showRecovery(results, 0, choice)
+	}
+	done, failed := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbRecover, Workloads: namesOf(choice.Chosen), Recover: o}, nil)
+	if len(done.Results()) == 0 || done.Ended.IsZero() {
+		return failed
+	}
+	for _, r := range done.Results() {
+		result := render.RecoveryResult{Name: r.Name}
+		result.Record(*cmp.Or(r.Recovered, &api.Recovered{}), r.Failure.Err())
+		results = append(results, result)
+	}
+	slices.SortFunc(results, func(a, b render.RecoveryResult) int { return strings.Compare(a.Name, b.Name) })
+	return cmp.Or(a.showRecovery(results, len(results), choice), failed)
+}
+
+// showRecovery prints a view that has the given number of rows, and then what was left out of it.
+func (a *app) showRecovery(v render.View, rows int, choice operation.Choice) error {
+	if rows > 0 || len(choice.Ended) == 0 || a.json { // otherwise it would say that none is protected
+		if err := a.Show(v); err != nil {
+			return err
 		}
 	}
-	if !known && len(chosen) == 0 {
-		_, err = c.knownHost(ctx, host)
+	if len(choice.Unprotected) > 0 {
+		a.Say("not protected, and so not recovered: %s", strings.Join(namesOf(choice.Unprotected), ", "))
 	}
-	return host, chosen, left, err
+	for _, w := range choice.Ended {
+		a.Say("skipped %s, which had %s before; to bring it back anyway: drover recover %[1]s", w.Name, render.ExitOf(w.Status))
+	}
+	return nil
 }

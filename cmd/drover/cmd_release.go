@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -53,17 +56,19 @@ func (a *app) cmdRelease() *cobra.Command {
 		if all {
 			return a.releaseEverything(ctx, c, dry)
 		}
-		name := args[0]
-		if set, err := c.setToChange(ctx, name); err != nil {
-			return err
-		} else if len(set.Members) > 0 {
-			return a.releaseSet(ctx, c, set)
-		}
-		stays, err := c.Release(ctx, name)
+		o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbRelease, Target: args[0]}, nil)
 		if err != nil {
 			return err
 		}
-		return a.Show(render.Removed{Confirmation: render.Confirmation{Done: "released", Name: name}, Removal: stays, Workload: name})
+		v := render.Removed{Confirmation: render.Confirmation{Done: "released", Name: o.On.Name}, Workload: o.On.Name}
+		for _, r := range o.Results() {
+			v.Files = append(v.Files, r.Released.Files...)
+			v.Address = cmp.Or(v.Address, r.Released.Address)
+			if o.On.Kind != api.KindSet {
+				v.Removal = r.Released.Removal
+			}
+		}
+		return a.Show(v)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -79,6 +84,25 @@ func (a *app) cmdRelease() *cobra.Command {
 	cmd.Flags().BoolVar(&all, "all", false, "hand every adopted service back, also protected ones, so that drover can be removed")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --all: print what would happen")
 	return cmd
+}
+
+// releaseEverything is drover release --all.
+func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error {
+	o, failed := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbRelease, All: true, DryRun: dry}, nil)
+	if o.Ended.IsZero() {
+		return failed
+	}
+	v := &render.Leaving{DryRun: dry, Workloads: []render.Released{}}
+	for _, r := range o.Results() {
+		if r.Released == nil {
+			v.Workloads = append(v.Workloads, render.Released{Name: r.Name, Host: r.Workload.Owner, Result: render.HasEnded})
+		} else {
+			v.Workloads = append(v.Workloads, render.NewReleased(*r.Workload, *r.Released, r.Failure.Err()))
+		}
+	}
+	hosts, unknown := c.Hosts(ctx)
+	v.AddHosts(hosts)
+	return cmp.Or(a.Show(v), failed, operation.Unreleased(o), unknown)
 }
 
 func (a *app) cmdRearm() *cobra.Command {

@@ -78,14 +78,19 @@ func (a *app) cmdRun() *cobra.Command {
 				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, render.ExitOf(w.Status))
 			}
 		} else if protect.Every > 0 && (!protected || cmd.Flags().Changed("auto")) {
-			notes := w.Status.Notes
-			named := func(flag string) bool { return flag == "every" || cmd.Flags().Changed(flag) }
-			if err := keepUnnamed(ctx, c, spec.Name, &protect, named); err != nil {
-				return err
+			sharesPoints := w.Protection != nil && len(w.Protection.With) > 0
+			asked := api.ProtectRequest{Settings: protect, Given: []string{"every"}, Alone: !sharesPoints, NoWait: true}
+			for _, flag := range []string{"auto", "lease", "or-files-only"} {
+				if cmd.Flags().Changed(flag) {
+					asked.Given = append(asked.Given, flag)
+				}
 			}
-			if w, err = c.Protect(ctx, spec.Name, protect); err != nil {
+			o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbProtect, Target: spec.Name, Protect: asked}, nil)
+			if err != nil {
 				return errs.New(errs.KindOf(err), "%s runs, and is not protected: %w", spec.Name, err)
 			}
+			notes := w.Status.Notes
+			w = *o.Results()[0].Workload
 			w.Status.Notes = notes
 		}
 		for _, note := range w.Status.Notes {

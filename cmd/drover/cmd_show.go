@@ -21,7 +21,8 @@ var pageShow = page{
                services
   move         phases, rounds, pause and the doctor's findings
   plan         limits, each move's target, state, ID and reason for failure
-  set          its host, protection and members
+  set          its host, protection, order, addresses, volumes and members
+  operation    who asked for it, its state and its results
   maintenance  what it waits for, each host's state, when it ran the command
   drill        the full report, with each probe's answer
   group, network, coordinator, operator

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -34,7 +33,7 @@ drover stop job && drover start job`,
 
 A program that does not end is left running, and the command fails; only --grace kills it. The command also fails if the service does not come back, or ends in its first second.
 
-set/NAME restarts all members of a set; a compose project is stopped whole, and then started.`,
+set/NAME restarts all members of a set; a compose project is stopped whole, and then started. After ctrl-C or a failed stop, the members that were stopped are started again.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -43,41 +42,27 @@ drover restart job --grace 1m`,
 
 func (a *app) cmdStart() *cobra.Command {
 	return a.command(pageStart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.setToChange(ctx, name); err != nil {
-			return err
-		} else if len(set.Members) > 0 {
-			return a.startSet(ctx, c, set)
-		}
-		return a.showStarted(c.StartWorkload(ctx, name))
+		return a.operateOn(ctx, c, api.OperationRequest{Verb: api.VerbStart, Target: name}, a.sayHowStarted)
 	}))
 }
 
 func (a *app) cmdRestart() *cobra.Command {
 	var grace time.Duration
 	cmd := a.command(pageRestart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.setToChange(ctx, name); err != nil {
-			return err
-		} else if len(set.Members) > 0 {
-			return a.restartSet(ctx, c, set, grace)
-		}
-		return a.showStarted(c.RestartWorkload(ctx, name, grace))
+		return a.operateOn(ctx, c, api.OperationRequest{Verb: api.VerbRestart, Target: name, Grace: grace}, a.sayHowStarted)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkGrace(cmd, &grace) }
 	addGrace(cmd, &grace)
 	return cmd
 }
 
-func (a *app) showStarted(w api.Workload, err error) error {
-	if err != nil {
-		return err
-	}
+func (a *app) sayHowStarted(w api.Workload) {
 	if w.Status.State == workload.Exited {
 		a.Say("note: it has ended at once; drover logs %s shows its output", w.Name)
 	}
 	for _, note := range w.Status.Notes {
 		a.Say("note: %s", note)
 	}
-	return a.Show(render.Workload(w))
 }
 
 func addGrace(cmd *cobra.Command, grace *time.Duration) {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
 	"drover/internal/errs"
 )
 
@@ -20,7 +20,7 @@ var pageStop = page{
 
 A program has 90 s to end, or its own stop timeout if that is longer. If it does not, perhaps because it cannot save its data, the command fails and leaves it running. Only --grace and --signal KILL kill it, or a paused service.
 
-The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. set/NAME, or a compose project's name, stops all members.
+The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. set/NAME, or a compose project's name, stops all members, each before those that it needs.
 
 A command that runs as process 1, as with --no-init, receives a signal only if it has a handler for it. Without a handler for its stop signal it has nothing to save, and is killed.
 
@@ -48,24 +48,7 @@ func (a *app) cmdStop() *cobra.Command {
 		return checkGrace(cmd, &grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set, err := c.setToChange(ctx, name); err != nil {
-			return err
-		} else if len(set.Members) > 0 {
-			if err := a.stopSet(ctx, c, set, signal, grace); err != nil {
-				return err
-			}
-			return a.showSet(ctx, c, set.Name)
-		}
-		if w, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound {
-			return err
-		} else if w.Migration == "" { // otherwise the coordinator refuses
-			a.Say("stopping %s", name)
-		}
-		w, err := c.Stop(ctx, name, signal, grace)
-		if err != nil {
-			return err
-		}
-		return a.Show(render.Workload(w))
+		return a.operateOn(ctx, c, api.OperationRequest{Verb: api.VerbStop, Target: name, Signal: signal, Grace: grace}, nil)
 	})
 	cmd.Flags().StringVar(&name, "signal", "", "signal to send instead of the service's own way to stop, by name or number")
 	addGrace(cmd, &grace)

@@ -8,16 +8,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 )
 
 var pageWatch = page{
 	use:   "watch NAME|KIND/NAME",
-	short: "follow a move, a plan or a maintenance to its end",
-	long: `Follows a move, a plan such as a drain, or a maintenance until it ends or fails, with the same output and exit code as the command that started it. The name of a service or a set selects its current move. ctrl-C stops only the watching.
+	short: "follow a move, plan, maintenance or operation to its end",
+	long: `Follows a move, a plan such as a drain, or a maintenance until it ends or fails, with the same output and exit code as the command that started it. The name of a service or a set selects its current move. It also follows an operation of drover list operations, and prints its results. ctrl-C stops only the watching.
 
-A name is tried in that order. To choose, write move/ID, plan/NAME or maintenance/NAME.`,
+A name is tried in that order. To choose, write move/ID, plan/NAME, maintenance/NAME or operation/ID.`,
 	example: `drover watch web
 drover watch drain-alpha
 drover watch plan/friday
@@ -30,7 +31,7 @@ drover watch maint-1`,
 }
 
 // watchable lists the kinds of object that drover watch takes.
-var watchable = []string{"move", "plan", "maintenance", "service", "set"}
+var watchable = []string{"move", "plan", "maintenance", "service", "set", "operation"}
 
 func (a *app) cmdWatch() *cobra.Command {
 	cmd := a.command(pageWatch, a.askOne(func(ctx context.Context, c *cluster, text string) error {
@@ -51,6 +52,9 @@ func (a *app) cmdWatch() *cobra.Command {
 			return a.followPlan(ctx, c, name)
 		case kind == "maintenance":
 			return a.followMaintenance(ctx, c, name, false)
+		case kind == "operation":
+			o, err := a.watchOperation(ctx, c, name)
+			return cmp.Or(err, o.Failure.Err())
 		case kind == "set":
 			if name, err = movingMember(ctx, c, name); err != nil {
 				return err
@@ -68,21 +72,22 @@ func (a *app) cmdWatch() *cobra.Command {
 
 // watchedKind returns the kind of the object that drover watch follows for a bare name that selects no move.
 func watchedKind(ctx context.Context, c *cluster, name string) (string, error) {
-	for _, kind := range []string{"plan", "maintenance", "service", "set"} {
+	for _, kind := range watchable[1:] {
 		if _, err := find(ctx, c, kind+"/"+name); err == nil || errs.KindOf(err) != errs.NotFound {
 			return kind, err
 		}
 	}
-	return "", errs.New(errs.NotFound, "no move, plan or maintenance is called %q", name).
-		WithNext("drover list moves, drover list plans or drover list maintenances")
+	return "", errs.New(errs.NotFound, "no move, plan, maintenance or operation is called %q", name).
+		WithNext("drover list moves, drover list plans, drover list maintenances or drover list operations")
 }
 
 // movingMember returns the name of a member of a set: one that is moving, if any is.
 func movingMember(ctx context.Context, c *cluster, set string) (string, error) {
-	members, err := membersOf(ctx, c, set)
-	if err != nil || len(members) == 0 {
-		return "", cmp.Or(err, noSuch("set", set))
+	found, err := operation.Find(ctx, c, "set/"+set)
+	if err != nil {
+		return "", err
 	}
+	members := found.Members
 	return members[max(0, slices.IndexFunc(members, func(w api.Workload) bool { return w.Migration != "" }))].Name, nil
 }
 

@@ -26,7 +26,8 @@ var named = map[string]names{
 	"MAINTENANCE": listed(api.Calls.Maintenances, func(m api.Maintenance) string { return m.Spec.Name }),
 	"NETWORK":     listed(api.Calls.Networks, func(n api.Network) string { return n.Name }),
 	"OPERATOR":    listed(api.Calls.Operators, func(o api.Operator) string { return o.Name }),
-	"SET":         listed(api.Calls.Workloads, func(w api.Workload) string { return w.Labels[api.SetLabel] }),
+	"SET":         listed(api.Calls.Workloads, api.Workload.SetName),
+	"OPERATION":   listed(api.Calls.Operations, func(o api.Operation) string { return o.ID }),
 	"DRILL": func(ctx context.Context, c api.Coordinator) (all []string, err error) {
 		drills, err := c.Drills(ctx, "")
 		for _, d := range drills {

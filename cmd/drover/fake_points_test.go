@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -146,49 +145,3 @@ func (f *fake) CheckRecover(_ context.Context, req api.RecoverCheck) ([]api.Reco
 	}
 	return out, nil
 }
-
-// RecoverSite recovers and probes the services one by one, without a second try.
-func (f *fake) RecoverSite(ctx context.Context, req api.SiteRequest, tell func(api.SiteResult) error) error {
-	var stopped bool
-	for _, group := range req.Groups {
-		skip := stopped
-		for _, member := range group.Workloads {
-			result := api.SiteResult{Group: group.Name, Workload: member.Workload, State: api.SiteSkipped}
-			if !skip {
-				result = f.bring(ctx, req, member, result, tell)
-			}
-			if err := cmp.Or(ctx.Err(), tell(result)); err != nil {
-				return err
-			}
-			if result.State == api.SiteFailed && group.OnFailure != api.GroupContinue {
-				stopped = true
-			}
-		}
-	}
-	return nil
-}
-
-// bring recovers a member of a site unless it runs, and probes it.
-func (f *fake) bring(ctx context.Context, req api.SiteRequest, m api.GroupMember, r api.SiteResult, tell func(api.SiteResult) error) api.SiteResult {
-	w, _ := f.Workload(ctx, m.Workload)
-	r.Took = time.Second
-	if req.Leaves(w) {
-		r.Host, r.Already = w.Owner, true
-	} else {
-		r.State = api.SiteRecovering
-		_ = tell(r)
-		done, err := f.Recover(ctx, w.Name, req.Options(w.Owner))
-		if err != nil {
-			r.State, r.Error, r.Next = api.SiteFailed, err.Error(), errs.NextOf(err)
-			return r
-		}
-		r.Host, r.Point = done.Workload.Owner, done.Recovery.Point
-	}
-	r.State = api.SiteWorks
-	if report, _ := f.Probe(ctx, w.Name, api.Probing{Probes: m.Probes}); report.Error != "" {
-		r.State, r.Error, r.Next = api.SiteFailed, report.Error, report.Next
-	}
-	return r
-}
-
-func (f *fake) StopSite(context.Context, api.SiteRequest) error { return nil }

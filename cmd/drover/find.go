@@ -59,6 +59,7 @@ var lookups = []struct {
 	{kind: "plan", find: findPlan, last: true},
 	{kind: "set", find: findSet, last: true},
 	{kind: "maintenance", find: findMaintenance, last: true, optional: true},
+	{kind: "operation", find: findOperation, last: true, optional: true},
 	{kind: "drill", find: findDrill, last: true, optional: true},
 	{kind: "group", find: findGroup, last: true, optional: true},
 	{kind: "network", find: findNetwork, last: true, optional: true},

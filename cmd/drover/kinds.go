@@ -38,7 +38,7 @@ var listings = map[string]string{
 	"service": "drover list", "set": "drover list", "host": "drover list hosts", "move": "drover list moves",
 	"plan": "drover list plans", "maintenance": "drover list maintenances", "group": "drover list groups",
 	"network": "drover list networks", "drill": "drover list drills", "operator": "drover list operators",
-	"coordinator": "drover status",
+	"coordinator": "drover status", "operation": "drover list operations",
 }
 
 // noSuch returns the error for a name that no object of a kind has.

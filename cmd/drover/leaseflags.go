@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,14 +40,4 @@ func (f *leaseFlags) apply(p *api.Protection) error {
 	}
 	p.OrFilesOnly = f.afresh
 	return lease.Check(f.length)
-}
-
-// keepLease copies from the old protection the settings that --auto and --lease do not give.
-func keepLease(p, old *api.Protection, named func(flag string) bool) {
-	if !named("auto") || p.Lease > 0 && !named("lease") {
-		p.Lease = cmp.Or(old.Lease, p.Lease)
-	}
-	if !named("or-files-only") {
-		p.OrFilesOnly = old.OrFilesOnly && p.Lease > 0
-	}
 }

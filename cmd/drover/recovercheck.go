@@ -9,6 +9,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/coordinator/operation"
 	"drover/internal/errs"
 )
 
@@ -17,19 +18,19 @@ func (a *app) checkRecover(
 	ctx context.Context, c *cluster, args []string, which recovering, site []api.Group, off offHosts, o api.RecoverOptions,
 ) error {
 	names, runsOn := args, map[string]string{}
-	var left leftOut
+	var left operation.Choice
 	var err error
 	switch {
 	case site != nil:
 		names, runsOn, err = c.toRecover(ctx, site, off, o)
 	case len(args) == 0:
-		var chosen []api.Workload
-		_, chosen, left, err = c.protectedOn(ctx, which)
-		for _, w := range chosen {
-			names = append(names, w.Name)
+		left, err = which.choose(ctx, c)
+		names = namesOf(left.Chosen)
+	default:
+		names[0], err = c.workloadName(ctx, names[0], o.Alone)
+		if err == nil && !o.Alone {
+			names = append(names, c.downWith(ctx, names[0])...)
 		}
-	case !o.Alone:
-		names = append(names, c.downWith(ctx, args[0])...)
 	}
 	if err != nil {
 		return err

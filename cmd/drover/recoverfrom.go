@@ -13,7 +13,6 @@ import (
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -92,74 +91,51 @@ func (f *fromFlags) withLaterKeys(opened recoverykey.Contents, p workerapi.Offsi
 }
 
 // sayFetches returns a function that notes the progress of a fetch now and then.
-func (a *app) sayFetches() func(api.Fetching) error {
+func (a *app) sayFetches() func(api.Report) error {
 	var said time.Time
-	return func(f api.Fetching) error {
-		if f.Point.Offsite != "" && time.Since(said) > sayEvery {
-			a.Say("%s", render.FetchText(f))
+	return func(r api.Report) error {
+		if r.Fetching != nil && r.Fetching.Point.Offsite != "" && time.Since(said) > sayEvery {
+			a.Say("%s", render.FetchText(*r.Fetching))
 			said = time.Now()
 		}
 		return nil
 	}
 }
 
-// followFetch notes the progress of a fetch that a workload's recovery may need, until stop is called.
-func (a *app) followFetch(ctx context.Context, c *cluster, name string) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done, say := make(chan struct{}), a.sayFetches()
-	go func() {
-		defer close(done)
-		for wait.Sleep(ctx, time.Second) {
-			if w, err := c.Workload(ctx, name); err == nil && w.Fetching != nil {
-				_ = say(*w.Fetching) // it never fails
-			}
+// source returns what the leader needs to recover a workload with its set, or a set, from the target. The recovery key opens
+// their keys here, and is not sent.
+func (f *fromFlags) source(ctx context.Context, a *app, c *cluster, name string, o api.RecoverOptions) (*api.OffsiteSource, error) {
+	from := &api.OffsiteSource{Target: f.target, Keys: map[string]api.TakeOverRequest{}}
+	if f.key == nil {
+		return from, nil
+	}
+	members := []string{name}
+	if !o.Alone {
+		set, err := f.findSet(ctx, c, name, o.Point)
+		if err != nil {
+			return nil, err
 		}
-	}()
-	return func() {
-		cancel()
-		<-done
+		for _, member := range set.missing {
+			a.Say("warning: %s has no such point of %s, which is a member of the set", f.target, member)
+		}
+		if len(set.members) > 0 {
+			members, from.Set, from.Labels = set.members, set.members, set.labels
+		}
 	}
-}
-
-// fetchFor fetches a workload's point from the target, and takes the workload over if the cluster does not know it. It
-// returns the options that recover it from that point.
-func (f *fromFlags) fetchFor(ctx context.Context, a *app, c *cluster, name string, o api.RecoverOptions) (api.RecoverOptions, error) {
-	w, err := c.Workload(ctx, name)
-	known := err == nil
-	switch {
-	case !known && errs.KindOf(err) != errs.NotFound:
-		return o, err
-	case known && (w.Status.State == workload.Running || w.Status.State == workload.Stopped):
-		return o, nil // the leader says whether that is by this recovery
-	case !known && o.Off == "":
-		return o, errs.New(errs.Refused, "%s may still run in the cluster that wrote its points", name).
-			WithNext("drover list points %s --from %s shows its host under FROM; see that this is off, and add --off HOST --reason TEXT", name, f.target)
-	}
-	opened, err := f.unwrap(ctx, c, name, o.Point)
-	if err != nil {
-		return o, err
-	}
-	var point api.Point
-	say, req := a.sayFetches(), api.FetchRequest{PointChoice: api.PointChoice{Point: o.Point, From: f.target, Keys: opened.Keys}, To: o.To}
-	if err := c.FetchPoint(ctx, name, req, func(now api.Fetching) error { point = now.Point; return say(now) }); err != nil {
-		return o, err
-	}
-	if f.key != nil {
+	for _, member := range members {
+		w, unknown := c.Workload(ctx, member)
+		if w.Status.State == workload.Running || w.Status.State == workload.Stopped || unknown != nil && o.Off == "" {
+			continue // the leader says why there is nothing to do
+		}
+		opened, err := f.unwrap(ctx, c, member, o.Point)
+		if err != nil {
+			return nil, err
+		}
 		take := api.TakeOverRequest{Keys: opened.Keys}
-		if !known {
-			take.Off, take.Reason = []string{o.Off}, o.Reason
-		}
 		if json.Unmarshal(opened.Protection, &take.Protection) != nil {
 			take.Protection = nil // the leader says that it is not protected
 		}
-		done, err := c.TakeOver(ctx, name, take)
-		if err != nil {
-			return o, err
-		}
-		for _, note := range done.Notes {
-			a.Say("note: %s", note)
-		}
+		from.Keys[member] = take
 	}
-	o.To, o.Point = point.Host, point.Time
-	return o, nil
+	return from, nil
 }

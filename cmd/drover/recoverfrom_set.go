@@ -17,34 +17,6 @@ type offsiteSet struct {
 	labels  map[string]string
 }
 
-// fetchSet is fetchFor for a workload with its set, or for a set. It also returns the name of a member.
-func (f *fromFlags) fetchSet(ctx context.Context, a *app, c *cluster, name string, o api.RecoverOptions) (_ string, _ api.RecoverOptions, err error) {
-	var set offsiteSet
-	if f.key != nil && !o.Alone {
-		if set, err = f.findSet(ctx, c, name, o.Point); err != nil {
-			return name, o, err
-		}
-	}
-	if len(set.members) == 0 {
-		o, err = f.fetchFor(ctx, a, c, name, o)
-		return name, o, err
-	}
-	asked := o
-	for _, member := range set.missing {
-		a.Say("warning: %s has no such point of %s, which is a member of the set", f.target, member)
-	}
-	for _, member := range set.members {
-		one, err := f.fetchFor(ctx, a, c, member, asked)
-		if err != nil {
-			return name, o, err
-		}
-		if asked.To, o.To = one.To, one.To; member == set.members[0] || one.Point.After(o.Point) {
-			o.Point = one.Point
-		}
-	}
-	return set.members[0], o, c.Label(ctx, api.LabelRequest{Workloads: set.members, Set: set.labels})
-}
-
 // findSet returns the set of the workload with that name, or else the set with that name.
 func (f *fromFlags) findSet(ctx context.Context, c *cluster, name string, at time.Time) (set offsiteSet, err error) {
 	points, err := c.OffsitePoints(ctx, name, f.target)

@@ -16,7 +16,7 @@ func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.
 	if there, err := c.Workload(ctx, req.Spec.Name); err == nil && there.Status.State != workload.Silent && repeats(req.Spec, there) {
 		return a.repeat(ctx, c, req, there)
 	}
-	w, err := c.Run(ctx, req)
+	w, err := a.runNew(ctx, c, req)
 	if errs.KindOf(err) != errs.Conflict {
 		return w, err
 	}
@@ -24,6 +24,19 @@ func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.
 		return a.repeat(ctx, c, req, there)
 	}
 	return w, err
+}
+
+// runNew starts a workload, or has the leader adopt one.
+func (a *app) runNew(ctx context.Context, c *cluster, req api.RunRequest) (api.Workload, error) {
+	if req.Spec.Kind != workload.Adopt {
+		return c.Run(ctx, req)
+	}
+	adopt := api.AdoptRequest{Services: []api.Adoptee{{RunRequest: req}}}
+	o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: adopt}, nil)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	return *o.Results()[0].Workload, nil
 }
 
 // repeats reports whether asked describes a workload that is there and has not ended. For an adoption the tree decides.

@@ -123,7 +123,7 @@ type Report struct {
 
 	Site  *SiteResult    `json:"site,omitempty"`
 	Drill *DrillProgress `json:"drill,omitempty"` // a later leader begins a new drill, with another ID
-	// Preparation is reported before a host is changed, and afterwards.
+	// Preparation is passing before the host is changed. The result has the host as its Name.
 	Preparation *Preparation `json:"preparation,omitempty"`
 }
 

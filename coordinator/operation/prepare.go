@@ -30,7 +30,7 @@ func prepare(ctx context.Context, j *job) error {
 				j.doing("%s", now.Doing)
 			} else {
 				last = now
-				j.report(api.Report{Preparation: &now})
+				j.report(api.Report{Preparation: &now, Passing: true})
 			}
 			return nil
 		})
@@ -38,6 +38,7 @@ func prepare(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
+	j.report(api.Report{Name: last.Host, Preparation: &last})
 	return Unprepared(last, false)
 }
 

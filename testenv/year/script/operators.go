@@ -86,8 +86,8 @@ var operators = []Event{
 var ReadOnly = []string{
 	"completion", "config check", "config sample", "discover", "doctor", "explain", "health", "help", "logs", "metrics",
 	"notify", "points cp", "points ls", "prove", "show", "status", "top", "unknown", "version", "watch",
-	"list", "list drills", "list groups", "list hosts", "list maintenances", "list moves", "list networks", "list operators",
-	"list plans", "list points", "list services",
+	"list", "list drills", "list groups", "list hosts", "list maintenances", "list moves", "list networks", "list operations",
+	"list operators", "list plans", "list points", "list services",
 }
 
 // Apart lists the other verbs that are no events: the daemons, which the world starts and kills; a cluster of its own;

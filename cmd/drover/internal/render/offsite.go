@@ -47,9 +47,6 @@ func copiedText(c workerapi.Copied) string {
 	return fmt.Sprintf(": %s of %s", BytesOf(c.Done), BytesOf(c.Total))
 }
 
-// AwaitsOffsite reports whether a workload's first off-site point is still to come.
-func AwaitsOffsite(w api.Workload) bool { return w.Offsite != nil && w.Offsite.Newest.IsZero() }
-
 // OffsiteLine sums up the off-site copies for drover health.
 func OffsiteLine(h api.OffsiteHealth) string {
 	if h.Newest.IsZero() {

@@ -249,16 +249,6 @@ func (r *RecoveryResult) Record(done api.Recovered, err error) {
 	r.Notes = done.Workload.Status.Notes
 }
 
-// Failed returns how many recoveries failed.
-func (v Recoveries) Failed() (n int) {
-	for _, r := range v {
-		if r.Error != "" {
-			n++
-		}
-	}
-	return n
-}
-
 // WriteText implements View.
 func (v Recoveries) WriteText(w io.Writer) {
 	if len(v) == 0 {
@@ -306,10 +296,10 @@ func (v PointProgress) line() string {
 }
 
 func (v PointProgress) block() []string {
-	if w := api.Workload(v); HasPoint(w) && AwaitsOffsite(w) {
+	if w := api.Workload(v); w.HasPoint() && w.AwaitsOffsite() {
 		return []string{offsiteProgress(w)}
 	}
-	if HasPoint(api.Workload(v)) {
+	if api.Workload(v).HasPoint() {
 		return []string{v.Name + " has a restore point"}
 	}
 	lines := []string{v.Name + ": a restore point is being taken"}
@@ -325,13 +315,4 @@ func (v PointProgress) block() []string {
 		}
 	}
 	return lines
-}
-
-// HasPoint reports whether a workload has a complete restore point, according to both its own host and a host that
-// stores the point, and whether its host has confirmed the lease, if any.
-func HasPoint(w api.Workload) bool {
-	p := w.Status.Points
-	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&
-		(p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
-		(w.Lease == nil || w.Lease.Confirmed)
 }

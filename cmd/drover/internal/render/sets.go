@@ -13,10 +13,7 @@ import (
 )
 
 // Set is a set of workloads in full.
-type Set struct {
-	Name    string         `json:"name"`
-	Members []api.Workload `json:"members"`
-}
+type Set api.Set
 
 // WriteText implements View.
 func (v Set) WriteText(w io.Writer) {
@@ -26,6 +23,17 @@ func (v Set) WriteText(w io.Writer) {
 	Fact(w, "state", StateOf(total))
 	protected := slices.DeleteFunc(slices.Clone(v.Members), func(m api.Workload) bool { return m.Protection == nil })
 	Fact(w, "protected", fmt.Sprintf("%d of %s", len(protected), Plural(len(v.Members), "member")))
+	var order, addresses, volumes []string
+	for _, m := range api.Set(v).InOrder() {
+		order = append(order, m.Name)
+		if m.Spec.Address != "" {
+			addresses = append(addresses, m.Spec.Address)
+		}
+		volumes = append(volumes, m.Spec.Carried()...)
+	}
+	Fact(w, "order", strings.Join(order, ", "))
+	Fact(w, "addresses", OrDash(strings.Join(addresses, ", ")))
+	Fact(w, "volumes", OrDash(strings.Join(slices.Compact(slices.Sorted(slices.Values(volumes))), ", ")))
 	for _, m := range v.Members {
 		Because(w, m.Reasons)
 	}
@@ -59,17 +67,17 @@ func (v Set) total() api.Workload {
 func (v Workloads) bySet() (rows Workloads) {
 	sets := map[string][]api.Workload{}
 	for _, w := range v {
-		if name := w.Labels[api.SetLabel]; name != "" {
+		if name := w.SetName(); name != "" {
 			sets[name] = append(sets[name], w)
 		}
 	}
 	for _, w := range v {
-		name := w.Labels[api.SetLabel]
+		name := w.SetName()
 		switch members := sets[name]; {
 		case len(members) < 2:
 			rows = append(rows, w)
 		case members[0].Name == w.Name:
-			rows = append(rows, Set{name, members}.total())
+			rows = append(rows, Set{Name: name, Members: members}.total())
 			for _, m := range members {
 				m.Name, m.Labels = "  "+m.Name, m.Labels.With(nil, api.SetLabel, api.ProjectLabel)
 				rows = append(rows, m)
