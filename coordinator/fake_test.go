@@ -28,8 +28,9 @@ type world struct {
 	t       *testing.T
 	mu      sync.Mutex
 	hosts   map[string]*fakeWorker
-	running map[string]string // workload → the host on which its code runs
-	died    map[string]string // workload → the host on which a signal ended it
+	running map[string]string    // workload → the host on which its code runs
+	died    map[string]string    // workload → the host on which a signal ended it
+	started map[string]time.Time // workload → when its tree began; hosts report that if a test has made the map
 	faults  []*fault
 	twice   bool                               // every call is delivered twice
 	history []string                           // verdicts and runs, in order
@@ -76,6 +77,9 @@ func (w *world) run(name, host string) {
 		w.t.Errorf("%s runs on %s and on %s", name, on, host)
 	}
 	w.running[name] = host
+	if w.started != nil {
+		w.started[name] = time.Now().UTC()
+	}
 	w.history = append(w.history, "run "+name+" on "+host)
 }
 
@@ -231,7 +235,7 @@ func (h *fakeWorker) Host(context.Context) (workerapi.HostFacts, error) {
 func (h *fakeWorker) statuses() []workload.Status {
 	out := []workload.Status{}
 	for name, t := range h.trees {
-		st := workload.Status{Name: name, Spec: t.spec, Epoch: t.epoch, State: t.state}
+		st := workload.Status{Name: name, Spec: t.spec, Epoch: t.epoch, State: t.state, Started: h.world.started[name]}
 		if taking := h.points.taking[name]; taking != nil {
 			said := taking.said
 			st.Points, st.OutputHeld = &said, taking.order.Hold != 0
@@ -247,7 +251,7 @@ func (h *fakeWorker) Workloads(context.Context) ([]workload.Status, error) {
 
 func (h *fakeWorker) status(name string) workload.Status {
 	t := h.trees[name]
-	return workload.Status{Name: name, Spec: t.spec, Epoch: t.epoch, State: t.state}
+	return workload.Status{Name: name, Spec: t.spec, Epoch: t.epoch, State: t.state, Started: h.world.started[name]}
 }
 
 func (h *fakeWorker) tree(name string) (*fakeTree, error) {

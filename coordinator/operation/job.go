@@ -44,7 +44,7 @@ type job struct {
 	isContinued bool
 	retryUntil  time.Time
 
-	saving  sync.Mutex // keeps the entries of the record in order
+	saving  chan struct{} // is held while an entry goes into the record, which keeps them in order
 	changed notify.Signal
 
 	mu      sync.Mutex
@@ -55,6 +55,7 @@ type job struct {
 
 func (r *Runner) newJob(o record.Operation) *job {
 	j := &job{calls: r.calls, leader: r.leader, id: o.ID, req: o.Work.Request, key: keyOf(o.Work.Request), state: o.Operation, work: *o.Work}
+	j.saving = make(chan struct{}, 1)
 	j.isContinued = !o.Work.Attended.IsZero()
 	j.state.Reports = slices.Clone(o.Reports)
 	j.lasting = r.leader.As(r.term, o.By)
@@ -74,8 +75,11 @@ func (j *job) carryOut() {
 		err = verbs[j.req.Verb].run(j.cancellable, j)
 		stopAttending()
 	}
-	j.saving.Lock()
-	defer j.saving.Unlock()
+	if errs.KindOf(err) == errs.Unavailable { // a leader that is losing its connections should not record that as the result
+		wait.Sleep(j.lasting, retryEvery)
+	}
+	j.saving <- struct{}{}
+	defer func() { <-j.saving }()
 	final := record.Operation{Operation: ended(j.recordable().Operation, err)}
 	for j.lasting.Err() == nil {
 		// A watcher learns of the end only once no other leader can undo it. A conflict means that the last try has worked.
@@ -103,7 +107,8 @@ func (j *job) resume() error {
 	for _, member := range j.work.Members {
 		wait.Until(settling, retryEvery, func() bool {
 			w, _ := j.calls.Workload(settling, member.Name) // the steps report an unknown one
-			return w.Status.State != workload.Starting
+			others, _ := Others(settling, j.calls, w)
+			return !slices.ContainsFunc(append(others, w), func(m api.Workload) bool { return m.Status.State == workload.Starting })
 		})
 	}
 	j.retryUntil = time.Now().Add(busyWithin)
@@ -140,8 +145,8 @@ func (j *job) attend() (stop func()) {
 
 // save records the operation as it is, unless it has ended.
 func (j *job) save() error {
-	j.saving.Lock()
-	defer j.saving.Unlock()
+	j.saving <- struct{}{}
+	defer func() { <-j.saving }()
 	if o := j.recordable(); !o.HasEnded() {
 		return j.leader.Record(j.lasting, o)
 	}

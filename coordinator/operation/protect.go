@@ -95,6 +95,9 @@ func (p *protecting) giveAll(ctx context.Context) error {
 		}
 		known = living
 		protected, failed = p.giveSet(ctx, w, others)
+		if failed == nil && protected.SetName() == "" {
+			break
+		}
 	}
 	if failed != nil {
 		return failed
@@ -174,7 +177,7 @@ func (p *protecting) give(ctx context.Context, name string, settings api.Protect
 		}
 		w, err = p.calls.Protect(ctx, name, whole)
 		if err == nil {
-			p.given = union(p.given, append([]string{name}, whole.With...))
+			p.given = union(p.given, append([]string{name}, settings.With...))
 		}
 		return err
 	})

@@ -88,6 +88,9 @@ func checkSeveral(ctx context.Context, j *job) error {
 }
 
 func recoverAll(ctx context.Context, j *job) error {
+	if err := j.completeSets(ctx); err != nil {
+		return err
+	}
 	switch {
 	case j.req.Site != nil:
 		return recoverSite(ctx, j)
@@ -97,6 +100,37 @@ func recoverAll(ctx context.Context, j *job) error {
 		return recoverSeveral(ctx, j)
 	}
 	return j.recoverFirst(ctx, j.req.Recover)
+}
+
+// completeSets recovers the members that an earlier leader has left behind, when its end broke their set's recovery off and
+// some of the others came up. The steps would take such a set for recovered.
+func (j *job) completeSets(ctx context.Context) error {
+	state := j.summary()
+	for _, m := range j.work.Members {
+		done, isDone := j.recoveredBefore(m)
+		if !isDone {
+			continue
+		}
+		others, err := Others(ctx, j.calls, done.Workload)
+		if err != nil {
+			return err
+		}
+		for _, other := range others {
+			r := other.Recovery
+			if r == nil || !r.Failed || r.By != state.By || r.Time.Sub(done.Recovery.Time).Abs() > startsSettleWithin {
+				continue
+			}
+			o := j.req.Recover
+			if j.req.Site != nil {
+				o = j.req.Site.Options(other.Owner)
+			}
+			o.To = done.Workload.Owner
+			if _, err := j.recoverMember(ctx, other.Name, o); err != nil {
+				return errs.Wrap(err, "%s is recovered, but not %s of its set", m.Name, other.Name)
+			}
+		}
+	}
+	return nil
 }
 
 // recoverFirst recovers the first of the noted members, which takes the others along.

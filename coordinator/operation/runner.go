@@ -63,8 +63,7 @@ func (r *Runner) Serve(ctx context.Context) {
 		r.forgetOld()
 		wait.Sleep(ctx, lookEvery)
 	}
-	r.mu.Lock() // whoever has it now sees that the term has ended, and begins nothing
-	defer r.mu.Unlock()
+	r.forgetOld() // whoever takes the lock after this sees that the term has ended, and begins nothing
 	r.work.Wait()
 }
 

@@ -15,6 +15,9 @@ import (
 // Find returns what a person means by NAME or set/NAME. A bare name means a workload if there is one, and that is returned
 // as a set of one without a name, whether or not it has others beside it.
 func Find(ctx context.Context, c api.Calls, target string) (api.Set, error) {
+	if target == "" {
+		return api.Set{}, errs.New(errs.Invalid, "a name is empty").WithNext("check the arguments; a shell variable may be unset")
+	}
 	name, isSet := strings.CutPrefix(target, "set/")
 	var unknown error = errs.New(errs.NotFound, "no set is called %q", name).WithNext("drover list")
 	if !isSet {

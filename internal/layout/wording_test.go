@@ -36,7 +36,7 @@ var readsMessages = map[string]string{
 
 	// These only change how a message is shown.
 	"cmd/drover/internal/render/points.go":         "names a service only once",
-	"cmd/drover/sets.go":                           "adds a flag to a command in an advice",
+	"coordinator/operation/recover.go":             "adds a flag to a command in an advice",
 	"cmd/drover-kube/internal/pods/replacement.go": "names containers for services",
 	"coordinator/internal/status/reasons.go":       "splits a text from its advice at the arrow",
 	"coordinator/overview/set_rows.go":             "names a service only once",

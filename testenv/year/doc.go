@@ -42,7 +42,8 @@
 //     get ctrl-C.
 //   - A mover: live and cold moves, drains and restarts, with a key that may not end a workload.
 //   - The world: crashes, restarts, package upgrades, reboots, soft reboots, power cuts, partitions, firewall reloads,
-//     killed daemons, and a crash on a move's target in probation, after a client was told of a write there.
+//     killed daemons, a client or leader that is killed in each kind of operation, and
+//     a crash on a move's target in probation, after a client was told of a write there.
 //   - Storage: full disks, failing writes, damaged points, and a bucket that refuses requests or archives its objects.
 //   - Disasters: a power cut of the whole cluster (the event blackout), an upgrade, a replaced member, and the three
 //     ways to survive the loss of the coordinators; other steps go on between a backup and its restore.

@@ -36,7 +36,9 @@ func (a answer) readAllPoints() bool { return a.ok() || verdict.MatchString(a.co
 
 var verdict = regexp.MustCompile(`(?m)(has damaged (restore|off-site) points|has no restore point|has no point of it)$`)
 
-func (a answer) interrupted() bool { return strings.Contains(a.complaint, "drover: interrupted") }
+func (a answer) interrupted() bool {
+	return strings.Contains(a.complaint, "drover: interrupted") || strings.Contains(a.complaint, "cancelling; ")
+}
 
 // advice returns the next step of its error.
 func (a answer) advice() string {
@@ -52,11 +54,22 @@ func (w *world) typeIn(interrupt time.Duration, args ...string) answer {
 	var out, complaint strings.Builder
 	cmd := w.desk.Command(ctx, append([]string{program}, args...)...)
 	cmd.Stdout, cmd.Stderr = &out, &complaint
+	strike := w.ambush(args[0])
 	if err := cmd.Start(); err != nil {
 		return answer{complaint: err.Error(), code: -1}
 	}
+	orphan := make(chan string)
+	go func() { orphan <- strike(ctx, cmd.Process) }()
 	defer time.AfterFunc(interrupt, func() { cmd.Process.Signal(os.Interrupt) }).Stop()
 	cmd.Wait()
+	cancel()
+	if id := <-orphan; id != "" { // the operator opens another terminal
+		a := w.typeIn(interrupt, "watch", "operation/"+id)
+		if strings.Contains(a.complaint, "stopped watching") {
+			a.code = -1
+		}
+		return a
+	}
 	if strings.Contains(complaint.String(), "\ngoroutine ") {
 		w.broke(0, "drover %s has crashed:\n%s", strings.Join(args, " "), &complaint)
 	}

@@ -79,7 +79,7 @@ func (s *settling) attempt() *obstacle {
 	if o := s.oneHostAnswers(); o != nil { // before the operator removes the copies that are left
 		return o
 	}
-	if o := cmp.Or(s.undo(), s.endPlans(), s.followAdvice()); o != nil {
+	if o := cmp.Or(s.undo(), s.endPlans(), s.followAdvice(), s.endOperations()); o != nil {
 		return o
 	}
 	for _, check := range []func() *obstacle{

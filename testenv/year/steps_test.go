@@ -31,7 +31,7 @@ var players = map[string]func(w *world, args []string){
 	"killed-daemon": (*world).killDaemon, "soft-reboot": (*world).softReboot, "firewall-reload": (*world).reloadFirewall,
 	"failing-writes": (*world).failWrites, "bad-bucket": (*world).badBucket, "crash-in-probation": (*world).crashInProbation,
 
-	"port-handover": (*world).handPortOver, "mover": (*world).asMover,
+	"port-handover": (*world).handPortOver, "mover": (*world).asMover, "lost-in-operation": (*world).loseInOperation,
 }
 
 func TestEveryEventCanBePlayed(t *testing.T) {

@@ -68,6 +68,7 @@ type world struct {
 	background sync.WaitGroup
 	devices    []io.Closer // the disks and the bucket
 
+	victims        sync.Map // by verb: who is killed in the next such operation
 	failedRestores sync.Map // of this round, by workload: the function that repeats it
 }
 

@@ -21,10 +21,15 @@ var world = []Event{
 	event(Fault, "damaged-point", 6, "$S"),
 	event(Fault, "clock-step", 4, "{$H|$H|$C} {1h|-1h} $D"),
 	event(Fault, "killed-daemon", 10, "{$H|$H|$H|$C}"),
+	event(Fault, "lost-in-operation", 12, victims+"adopt $A", victims+"prepare ~$W", victims+"{start|stop|restart} {$W|set/web}",
+		victims+"protect $W --every 6s", victims+"{drill|recover} $S", victims+"{unprotect $W|release $A}"),
 	event(Disaster, Upgrade, 2, ""),
 	event(Procedure, "port-handover", 4, ""),
 	event(Procedure, "mover", 5, "migrate $W --to ~$W --probation 300ms {|--mode cold|--fallback cold}", "drain $H --mode cold", "restart $W"),
 }
+
+// victims are who is killed in an operation.
+const victims = "{client|leader|client+leader} "
 
 // Upgrade is the event that installs the present drover on all hosts in turn. A script whose first step it is begins with
 // the last release.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/reason"
 	"drover/internal/model/retention"
@@ -125,5 +126,23 @@ func TestNoOffsiteCopyEndsOrShrinksUnasked(t *testing.T) {
 	own := &api.Protection{Offsite: &workerapi.Offsite{Target: "/far"}}
 	if set := merged(own, api.Protection{Offsite: was}); !set.Offsite.Keep.Covers(was.Keep) || len(own.Offsite.Keep) > 0 {
 		t.Errorf("a set gets %+v", set.Offsite)
+	}
+}
+
+func TestTheWaitForAPointEndsIfNoneWillCome(t *testing.T) {
+	for _, code := range []string{reason.PointsRefused, reason.NoHostForPoints} {
+		w := api.Workload{Protection: &api.Protection{}, Reasons: []reason.Reason{{Code: code}}}
+		if noPoint(w) == nil {
+			t.Errorf("it waits after %s", code)
+		}
+	}
+}
+
+func TestAnAdvisedRecoveryKeepsAlone(t *testing.T) {
+	refusal := errs.New(errs.Refused, "its newest point is damaged").WithNext("drover recover db --point 12:00")
+	for alone, want := range map[bool]string{false: "drover recover db --point 12:00", true: "drover recover db --alone --point 12:00"} {
+		if err := keepAlone(refusal, "db", alone); errs.NextOf(err) != want || err.Error() != refusal.Error() || errs.KindOf(err) != errs.Refused {
+			t.Errorf("%v → %s", err, errs.NextOf(err))
+		}
 	}
 }
