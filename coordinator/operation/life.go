@@ -162,21 +162,16 @@ func (j *job) startAgain(members []record.Before) error {
 	})
 }
 
-// undoStops starts the members that ran before a restart and do not now, and returns the restart's error.
+// undoStops starts the members that ran before a restart, and returns the restart's error. Only their host knows which of
+// them have ended, and a start does nothing to the others.
 func (j *job) undoStops(failed error) error {
 	if errs.KindOf(failed) == errs.Aborted {
 		failed = errs.New(errs.Failed, "interrupted")
 	}
-	stopped := slices.DeleteFunc(slices.Clone(j.work.Members), func(m record.Before) bool {
-		w, err := j.calls.Workload(j.lasting, m.Name)
-		return m.Started.IsZero() || err == nil && w.Status.State == workload.Running
-	})
-	if len(stopped) == 0 || j.lasting.Err() != nil {
-		return failed
-	}
-	if err := j.startAgain(stopped); err != nil {
+	ran := slices.DeleteFunc(slices.Clone(j.work.Members), func(m record.Before) bool { return m.Started.IsZero() })
+	if err := j.startAgain(ran); err != nil {
 		return errs.New(errs.KindOf(failed), "%w; and what was stopped does not start again: %w", failed, err).
 			WithNext("%s; drover start %s starts the members that were stopped", cmp.Or(errs.NextOf(err), "fix that"), j.req.Target)
 	}
-	return errs.New(errs.KindOf(failed), "%w; the members that were stopped run again", failed)
+	return errs.New(errs.KindOf(failed), "%w; all that ran before runs", failed)
 }

@@ -233,7 +233,11 @@ func recoverSeveral(ctx context.Context, j *job) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	return errs.New(errs.Failed, "%d of %s could not be recovered", len(failed), services(len(j.work.Members))).
+	all := services(len(j.work.Members))
+	if on := j.summary().On; on.Kind == api.KindHost {
+		all += " of " + on.Name
+	}
+	return errs.New(errs.Failed, "%d of %s could not be recovered", len(failed), all).
 		WithNext("drover show SERVICE says more of each")
 }
 
