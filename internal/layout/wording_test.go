@@ -34,6 +34,9 @@ var readsMessages = map[string]string{
 	"worker/internal/container/docker/start.go":      "docker",
 	"worker/internal/snapshot/objects/access.go":     "the YAML library",
 
+	// This reads source code.
+	"internal/rpc/call/generate/main.go": "a directive in a comment",
+
 	// These only change how a message is shown.
 	"cmd/drover/internal/render/points.go":         "names a service only once",
 	"coordinator/operation/recover.go":             "adds a flag to a command in an advice",
