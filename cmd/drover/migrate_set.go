@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -60,10 +61,14 @@ func (f *following) awaitSetMembers(ctx context.Context, with []migration.ID) (f
 				return errs.New(errs.Failed, "stopped watching: %s goes on in the cluster", id).WithNext("drover watch %s", id)
 			}
 		}
-		if err := outcome(last); err == nil {
+		err := outcome(last)
+		switch {
+		case err != nil:
+			failed = cmp.Or(failed, err)
+		case last.Options.IsCold():
+			f.Say("%s has moved too: it was restarted, and down for %s", last.Workload, render.Span(last.Blackout))
+		default:
 			f.Say("%s has moved too, and was paused for %s", last.Workload, render.Span(last.Blackout))
-		} else if failed == nil {
-			failed = err
 		}
 	}
 	return failed

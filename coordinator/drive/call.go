@@ -194,8 +194,9 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove
 	var members map[string]migration.Epoch
+	var restarting []migration.ID
 	d.log.Read(func(s *record.State) {
-		members = epochsOfMembers(s, m)
+		members, restarting = epochsOfMembers(s, m), Restarting(s, m)
 		if past = PastOf(s, m.Workload, m.Source, m.Target); m.Options.IsCold() {
 			past = PastCold(s, m.Workload)
 		}
@@ -215,7 +216,7 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 		st, err := w.Open(ctx, workerapi.OpenRequest{
 			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: told, Options: m.Options, Past: past,
 			Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
-			HostLimit: &src.Bandwidth, With: m.With,
+			HostLimit: &src.Bandwidth, With: m.With, Restarting: restarting,
 		})
 		if err != nil {
 			return answer{role: a.Role, inv: inv, err: err}

@@ -50,7 +50,10 @@ func PastCold(s *record.State, workload string) (past []workerapi.PastMove) {
 	return past
 }
 
-func live(m record.Migration) bool { return m.Expected.Own > 0 && !m.Options.IsCold() }
+// live reports whether m's pause was that of a live move, with no restart of another member in it.
+func live(m record.Migration) bool {
+	return m.Expected.Own > 0 && !m.Options.IsCold() && !m.Options.IsLiveBesideCold()
+}
 
 // isOf reports whether m has moved w, and not an earlier workload of its name.
 func isOf(m record.Migration, w record.Workload) bool {

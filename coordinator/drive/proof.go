@@ -73,7 +73,7 @@ func freezeLimit(m record.Migration) time.Duration {
 	if asked := m.Options.FreezeDeadline; asked > 0 {
 		return asked
 	}
-	if m.Options.IsCold() {
+	if m.Options.IsCold() || m.Options.IsLiveBesideCold() {
 		return max(migration.DefaultStopTime, 10*m.Predicted)
 	}
 	return max(leastFreezeLimit, 10*m.Predicted)

@@ -229,7 +229,8 @@ func (c *Coverage) Missed() (all []string) {
 
 // never is an op that the simulator's programs do not have: it is within Copy, or only in a cold move.
 func never(op rules.Op) bool {
-	return op == rules.WriteThrottle || op == rules.WriteThrottled || slices.Contains(coldOps, op)
+	inSets := op == rules.AwaitServers || op == rules.AwaitCold // package setsim has them
+	return inSets || op == rules.WriteThrottle || op == rules.WriteThrottled || slices.Contains(coldOps, op)
 }
 
 // unreachable is why a failure cannot come in a phase, "" if it can.

@@ -94,10 +94,13 @@ var slowTests = testList{
 	"testenv/e2e/networks": {"TestAnAdoptedServicePublishesItsPort"},
 	"testenv/e2e/programs": {
 		"TestAComposeProjectMovesAsASet",
+		"TestAColdMemberStartsBesideItsLiveServer",
+		"TestAContainerAndAUnitMoveLiveAndCold",
 		"TestADatabaseLivesThroughDrawnEvents",
 		"TestAHardenedServiceMovesAndIsConfinedAsBefore",
 		"TestContainersOnABridgeStayTogether",
 		"TestJobsAndStartFilesFollowTheirService",
+		"TestLiveAndColdMembersShareAnAddress",
 		"TestTheMembersOfAProjectFollowCompose",
 		"TestTheUnitOfAProjectFollowsIt",
 		"TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired",

@@ -30,6 +30,8 @@ type Examination struct {
 	otherMembers  []examinedMember    // the other members of its set
 	ownFindings   []workerapi.Finding // in a set: see OwnFindings
 	ranks         map[string]int      // see set.ranks
+
+	objectionsByMember reasons // the NO-GOs of each member that has some
 }
 
 // Examine has the source inspect the tree and the target check it, and all that have to move with it. For "anywhere" it
@@ -42,12 +44,14 @@ func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.Migrate
 	return mv.checkModes(ctx, all, req.To)
 }
 
-// checkTargets asks the target to check a set with its current inventories. For Anywhere it tries hosts, the best
-// first, until one accepts.
-func (mv *Moves) checkTargets(ctx context.Context, all *set, to string) (Examination, error) {
+// setCheck is checkSet or checkFallback.
+type setCheck func(ctx context.Context, s *set, target string) (Examination, error)
+
+// checkTargets asks the target to check a set. For Anywhere it tries hosts, the best first, until one accepts.
+func (mv *Moves) checkTargets(ctx context.Context, all *set, to string, check setCheck) (Examination, error) {
 	w := all.members[0].Workload
 	checkOn := func(target string) (Examination, error) {
-		exam, err := mv.checkSet(ctx, all, target)
+		exam, err := check(ctx, all, target)
 		if err != nil {
 			return exam, err
 		}
@@ -238,7 +242,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if err != nil {
 		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
 	}
-	exam, err := mv.checkModes(ctx, &set{members: []member{{w, inv, true}}, mode: req.Mode}, cmp.Or(req.Target, Anywhere))
+	exam, err := mv.checkModes(ctx, newSet(member{Workload: w, inv: inv, asked: true, mode: req.Mode}), cmp.Or(req.Target, Anywhere))
 	return report(w, exam, err)
 }
 
@@ -248,7 +252,12 @@ func report(w record.Workload, exam Examination, err error) (api.DoctorReport, e
 	if err != nil && !exam.targetChecked {
 		return api.DoctorReport{}, err
 	}
-	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: exam.target, Verdict: workerapi.Go, Findings: exam.Findings, Cold: exam.Cold()}
+	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: exam.target, Verdict: workerapi.Go, Findings: exam.Findings}
+	restarts := exam.Restarts()
+	out.Cold = len(restarts) > len(exam.otherMembers)
+	if !out.Cold {
+		out.Restarts = restarts
+	}
 	out.Volumes = map[string][]string{w.Name: exam.volumes(w)}
 	for _, m := range exam.otherMembers {
 		out.Volumes[m.Name] = m.exam.volumes(m.Workload)

@@ -57,10 +57,9 @@ func (mv *Moves) Check(ctx context.Context, req api.MigrateRequest) (record.Work
 		return w, Examination{}, err
 	}
 	exam, err := mv.Examine(ctx, w, req)
-	if err == nil && exam.Cold() {
-		err = mv.mayAdmitCold(ctx, w, req)
-		for _, m := range exam.otherMembers {
-			err = cmp.Or(err, mv.mayAdmitCold(ctx, m.Workload, req))
+	for _, m := range append([]examinedMember{{w, exam}}, exam.otherMembers...) {
+		if err == nil && m.exam.Cold() {
+			err = mv.mayAdmitCold(ctx, m.Workload, req)
 		}
 	}
 	return w, exam, err

@@ -28,7 +28,7 @@ type DrainPrediction struct {
 // PredictDrain says how a drain could move trees of a host if they were adopted, together with each other and with these
 // workloads. It changes nothing.
 func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, workloads []string) (DrainPrediction, error) {
-	all := &set{}
+	all := newSet()
 	for _, t := range trees {
 		inv, err := withSpec(t.Inventory, t.Spec)
 		if err != nil {
@@ -59,9 +59,14 @@ func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, wo
 			}
 		}
 	}
-	canRestart := !slices.ContainsFunc(trees, func(t Tree) bool { return !t.Spec.Traits().Supervised })
-	if out.To = exam.target; out.Way == api.WayNone && canRestart {
-		if cold, err := mv.checkModes(ctx, &set{members: all.members, mode: migration.Cold}, Anywhere); err == nil {
+	out.To = exam.target
+	if out.Way == api.WayNone {
+		for i := range all.members {
+			if i >= len(trees) || trees[i].Spec.Traits().Supervised {
+				all.members[i].mode = migration.Auto
+			}
+		}
+		if cold, err := mv.checkTargets(ctx, all, Anywhere, mv.checkFallback); err == nil {
 			out.Way, out.To = api.WayCold, cold.target
 		}
 	}

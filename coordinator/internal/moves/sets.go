@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -23,19 +24,28 @@ type member struct {
 	// asked is false if the workload is a member only because the doctor found it tied to another, and the request does
 	// not allow such additions. The move is then refused.
 	asked bool
+	mode  migration.Mode // how the request may move it
 }
 
 // set is the workloads of one move. The first is the one that was named.
 type set struct {
 	members []member
-	alone   bool // the others were left behind on purpose
-	resets  bool // the move may reset connections
-	mode    migration.Mode
+	alone   bool           // the others were left behind on purpose
+	resets  bool           // the move may reset connections
 	picks   bool           // see picksTargets
 	keeps   bool           // see workerapi.KeepClients
 	drains  bool           // its host is being emptied, and will forward no published port
-	ranks   map[string]int // in a cold move: each member's workerapi.MoveOptions.Rank
+	ranks   map[string]int // if members move cold: each one's workerapi.MoveOptions.Rank
+	checked *sync.Map      // has the Examination of each memberCheck that the request has made
 }
+
+// memberCheck is one question to a target.
+type memberCheck struct {
+	member, target string
+	cold           bool
+}
+
+func newSet(members ...member) *set { return &set{members: members, checked: new(sync.Map)} }
 
 func (s *set) has(name string) bool {
 	return slices.ContainsFunc(s.members, func(m member) bool { return m.Name == name })
@@ -48,8 +58,9 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 	if err != nil {
 		return nil, err
 	}
-	s := &set{members: []member{{Workload: w, asked: true}}, alone: want.Alone, resets: req.Options.ResetConnections}
-	s.mode, s.picks, s.keeps = modeOf(w, req), mv.picksTargets(req), mv.keepsClients(req.Options)
+	s := newSet(member{Workload: w, asked: true})
+	s.alone, s.resets = want.Alone, req.Options.ResetConnections
+	s.picks, s.keeps = mv.picksTargets(req), mv.keepsClients(req.Options)
 	s.drains = mv.isDrain(req)
 	if err := mv.enlist(s, want.With, true); err != nil {
 		return nil, err
@@ -61,6 +72,9 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 			}
 		}
 		fresh := s.members[done:]
+		for i := range fresh {
+			fresh[i].mode = modeOf(fresh[i].Workload, req)
+		}
 		if err := mv.inspectAll(ctx, fresh); err != nil || s.alone {
 			return s, err
 		}
@@ -68,9 +82,6 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 		if err := mv.enlist(s, mv.tiedTo(fresh), req.Plan != ""); err != nil {
 			return nil, err
 		}
-	}
-	if slices.ContainsFunc(s.members, func(m member) bool { return modeOf(m.Workload, req) != s.mode }) {
-		s.mode = migration.Live // one member's fallback must not cost the others their memory
 	}
 	return s, nil
 }
@@ -155,24 +166,39 @@ func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, 
 		exam.targetChecked = false
 		return exam, err
 	}
+	exam.objectionsByMember = reasons{}
+	for _, m := range all {
+		if why, _ := m.exam.Objections(); !m.exam.Unfinished() {
+			exam.objectionsByMember.add(m.Name, why)
+		}
+	}
 	if len(all) == 1 {
 		return exam, nil
 	}
-	all[0].exam.Findings = slices.Concat(mv.checkTogether(s, to), exam.Findings)
+	together := slices.Concat(mv.checkTogether(s, to), s.describeMixed())
 	exam.ranks, exam.otherMembers = s.ranks, all[1:]
-	exam.ownFindings, exam.Findings = all[0].exam.Findings, findingsOfSet(all)
+	exam.ownFindings = slices.Concat(together, exam.Findings)
+	exam.Findings = slices.Concat(together, findingsOfSet(all))
 	return exam, nil
 }
 
-// checkMember has a target check one member of a set.
+// checkMember has a target check one member of a set, unless it has done so for this request.
 func (mv *Moves) checkMember(ctx context.Context, s *set, m member, to string) (Examination, error) {
+	question := memberCheck{m.Name, to, m.inv.Cold}
+	if known, ok := s.checked.Load(question); ok {
+		return known.(Examination), nil
+	}
 	m.inv.Findings = s.weigh(s.forClients(m))
 	m.inv.SetAddresses, m.inv.Members = s.addressesBeside(m.Name), s.epochsBeside(m.Name)
 	exam, err := mv.CheckTarget(ctx, m.Workload, to, m.inv)
-	if err == nil && s.resets {
+	if err != nil {
+		return exam, err
+	}
+	if s.resets && !m.inv.Cold {
 		exam.acceptResets()
 	}
-	return exam, err
+	s.checked.Store(question, exam)
+	return exam, nil
 }
 
 // examinedMember is another member of an examined workload's set.

@@ -306,6 +306,7 @@ func (pr *Protector) examinePointHost(
 		inv = asFilesOnly(inv, pr.MayStartAfresh(w))
 		pr.noteLosses(w.Name, inv.Findings)
 		inv.SetAddresses, inv.MustRestart = pr.addressesOfSet(w), pr.inSet(w)
+		inv.Members = pr.recoveredWith(w)
 		exam, err := pr.moves.CheckTarget(ctx, w, host, asInPoints(inv))
 		if err != nil {
 			return none, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"drover/coordinator/record"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 
@@ -37,4 +38,17 @@ func (pr *Protector) inSet(w record.Workload) (is bool) {
 // names has points of the same instants.
 func settledTogether(w record.Workload, f workerapi.Finding) bool {
 	return w.Protection != nil && slices.Contains(w.Protection.With, f.With) && (f.Check == "volumes" || f.Resettable)
+}
+
+// recoveredWith returns workerapi.Inventory.Members for a recovery of w, which replaces their ended copies too.
+func (pr *Protector) recoveredWith(w record.Workload) map[string]migration.Epoch {
+	epochs := map[string]migration.Epoch{}
+	pr.node.Read(func(s *record.State) {
+		for _, member := range s.SetOf(w) {
+			if member.Protection != nil && member.Owner == w.Owner {
+				epochs[member.Name] = member.Epoch
+			}
+		}
+	})
+	return epochs
 }

@@ -24,6 +24,10 @@ type part struct {
 	alive, runs bool // its tree
 	wasHeld     bool
 	wrote       bool // target: its tree has written to its files
+	reachable   bool // target: nothing keeps its clients out
+	promised    bool // target: it has written while it was reachable
+	probed      bool // cold target
+	parted      bool // target: it was told not to wait for cold members
 	unchanged   bool // target: it has ended, and was found not to have
 
 	// A verdict or a confirmation that is being carried out.
@@ -56,7 +60,8 @@ func (w *world) silent(role migration.Role) bool { return w.now.Before(w.hosts[r
 func (w *world) called(m *member, a drive.Action, answer func(reply)) {
 	p := m.parts[a.Role]
 	if a.Do == drive.Open && p.session == nil && !w.state.Migrations[m.id].Phase.Decided() && w.hosts[a.Role].boot == 0 {
-		s := rules.New(workerapi.OpenRequest{Migration: m.id, Role: a.Role, Epoch: a.Epoch})
+		at := w.state.Migrations[m.id]
+		s := rules.New(workerapi.OpenRequest{Migration: m.id, Role: a.Role, Epoch: a.Epoch, Options: at.Options, Restarting: drive.Restarting(w.state, at)})
 		p.session = &s
 	}
 	switch {
@@ -67,6 +72,7 @@ func (w *world) called(m *member, a drive.Action, answer func(reply)) {
 		p.granted = p.granted || err == nil
 		answer(reply{err: err})
 	case a.Do == drive.Decide:
+		p.parted = len(w.state.Migrations[m.id].With) == 0
 		program, err := p.session.Decide(a.Verdict, a.Epoch)
 		w.begin(p, program, a.Verdict, err, answer)
 	case a.Do == drive.Confirm:
@@ -116,12 +122,12 @@ func (w *world) work(m *member, role migration.Role) {
 		return !slices.ContainsFunc(w.members, func(m *member) bool { return !is(m.parts[migration.Source]) })
 	}
 	switch source := role == migration.Source; {
+	case !source && p.runs && m.keepsFiles && !p.promised && w.IntN(8) == 0:
+		w.say("%s writes on the target, reachable: %t", m.name, p.reachable)
+		p.wrote, p.promised = true, p.reachable
+		return
 	case len(p.program) > 0:
 		w.operate(m, role)
-	case !source && p.runs && m.keepsFiles && !p.wrote && w.IntN(8) == 0:
-		w.say("%s writes on the target", m.name)
-		p.wrote = true
-		return
 	case s == nil || s.Verdict != migration.Undecided:
 		return
 	case source && s.Step == workerapi.StepOpen:
@@ -133,7 +139,7 @@ func (w *world) work(m *member, role migration.Role) {
 		s.Done(rules.Dump, "")
 		s.Done(rules.TellStaged, "")
 	case !source && s.Step == workerapi.StepOpen && m.parts[migration.Source].session != nil && m.parts[migration.Source].session.Holds:
-		p.alive, p.wasHeld = true, true
+		p.alive, p.wasHeld = !m.cold, true
 		s.Done(rules.Restore, "")
 		s.Done(rules.TellHeld, "")
 	default:
@@ -152,10 +158,31 @@ func (w *world) operate(m *member, role migration.Role) {
 		return
 	}
 	p.session.Begin(op)
+	if err := w.keepInStep(m, op); err != nil {
+		p.program, _ = p.session.Else(op, err)
+		for _, op := range p.program {
+			p.session.Done(op, p.verdict)
+		}
+		p.program = nil
+		p.then(reply{err: err})
+		return
+	}
 	switch op {
+	case rules.Start:
+		p.alive = !m.killed
+		p.runs = p.alive
+	case rules.Return:
+		if m.cold && !p.session.Nothing {
+			p.alive, p.runs = true, true
+		}
+	case rules.Serve:
+		p.reachable = true
 	case rules.LetRun, rules.Thaw:
 		w.say("%s may run on the %s", m.name, role)
 		p.runs = p.alive
+		p.reachable = p.reachable || !p.session.Mixed
+	case rules.AwaitCold:
+		p.reachable = true
 	case rules.Kill:
 		p.alive, p.runs, p.unchanged = false, false, !p.wrote
 	case rules.Discard, rules.EndTree:
@@ -163,11 +190,40 @@ func (w *world) operate(m *member, role migration.Role) {
 		p.alive, p.runs = false, false
 	}
 	if p.session.Done(op, p.verdict); op == rules.SeeAlive && !p.alive {
+		p.unchanged = !p.wrote
 		p.session.Passed(nil, 9)
 	}
 	if len(p.program) == 0 {
 		p.then(w.report(p))
 	}
+}
+
+// keepInStep fails if an op has to wait for cold members, or finds that the member's own start has failed. A live member
+// never waits for its servers, so that it runs as early as it ever may.
+func (w *world) keepInStep(m *member, op rules.Op) error {
+	p := m.parts[migration.Target]
+	var reached func(*part) bool
+	switch {
+	case m.cold && (op == rules.Probe && !p.probed || op == rules.Accept) && !p.alive:
+		return errs.New(errs.Failed, "%w", rules.ErrNoStart)
+	case op == rules.Probe:
+		p.probed = true
+		reached = func(other *part) bool { return other.probed }
+	case op == rules.Serve, op == rules.AwaitCold:
+		reached = func(other *part) bool { return other.session.Ran }
+	default:
+		return nil
+	}
+	for _, other := range w.members {
+		theirs := other.parts[migration.Target]
+		if other == m || !other.cold || p.parted {
+			continue
+		}
+		if theirs.session.NeverRan || !reached(theirs) && !theirs.session.Ran {
+			return errs.New(errs.Conflict, "it waits for %s", other.name)
+		}
+	}
+	return nil
 }
 
 // tell sends a session's state to the driver that follows it.
@@ -185,7 +241,11 @@ func (w *world) tell(m *member, role migration.Role) {
 func (w *world) kill(m *member) {
 	if p := m.parts[migration.Target]; p.runs {
 		w.say("%s is killed on the target", m.name)
-		p.alive, p.runs, p.unchanged, m.killed = false, false, !p.wrote, true
+		p.alive, p.runs, m.killed = false, false, true
+		if m.cold || p.session.Step != workerapi.StepReleased { // nothing watches it
+			return
+		}
+		p.unchanged = !p.wrote
 		p.session.Passed(nil, 9)
 		w.tell(m, migration.Target)
 	}
@@ -217,7 +277,10 @@ func (w *world) reboot(role migration.Role) {
 		}
 		p.alive, p.runs, p.program = false, false, nil
 		if s := p.session; s != nil && !s.Ended() {
-			s.Step, s.Nothing, s.Gone, s.Holds = workerapi.StepFailed, true, true, false
+			s.Nothing, s.Gone, s.Holds = true, true, false
+			if !s.Cold || !s.Ran { // else the workload is this host's, whatever has become of its tree
+				s.Step = workerapi.StepFailed
+			}
 			s.Look()
 		}
 	}

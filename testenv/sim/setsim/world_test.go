@@ -17,10 +17,11 @@ import (
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
+	workerapi "drover/worker/api"
 )
 
 var (
-	schedules = flag.Int("schedules", 300, "how many schedules to try")
+	schedules = flag.Int("schedules", 400, "how many schedules to try")
 	firstSeed = flag.Uint64("seed", 1, "the first one's seed")
 )
 
@@ -51,6 +52,7 @@ type member struct {
 	killed bool            // its tree on the target
 
 	keepsFiles bool
+	cold       bool
 }
 
 // message is a call, a proposal, an answer or an event that is under way. lost may be nil.
@@ -65,9 +67,12 @@ func TestWhateverGoesWrongAllOfASetMoveOrNone(t *testing.T) {
 			t.Fatalf("seed %d: %v\n%s", *firstSeed+i, w.broken, strings.Join(w.trace, "\n"))
 		}
 		ends[end]++
+		if len(drive.Restarting(w.state, w.state.Migrations["web"])) > 0 {
+			ends["mixed "+end]++
+		}
 	}
 	t.Log(ends)
-	for _, end := range []string{"commit", "abort", "reclaim", "parted", "crashed"} {
+	for _, end := range []string{"commit", "abort", "reclaim", "parted", "crashed", "mixed commit", "mixed abort", "mixed reclaim"} {
 		if ends[end] == 0 {
 			t.Errorf("no schedule ended as %q", end)
 		}
@@ -80,6 +85,7 @@ func newWorld(seed uint64) *world {
 	w.hosts = map[migration.Role]*host{migration.Source: {name: "a"}, migration.Target: {name: "b"}}
 	w.state.Hosts["a"], w.state.Hosts["b"] = record.Host{Name: "a"}, record.Host{Name: "b"}
 	var all []record.Admit
+	someCold := w.IntN(2) == 0
 	for _, name := range names {
 		spec := workload.Spec{Name: name}
 		if w.IntN(3) == 0 {
@@ -88,9 +94,15 @@ func newWorld(seed uint64) *world {
 		w.state.Workloads[name] = record.Workload{Name: name, Spec: spec, Owner: "a", Epoch: 1, Life: record.Started}
 		m := &member{name: name, id: migration.ID(name), parts: map[migration.Role]*part{migration.Source: {alive: true, runs: true}, migration.Target: {}}}
 		m.keepsFiles = spec.KeepsFiles()
+		m.cold = someCold && w.IntN(2) == 0
+		var options workerapi.MoveOptions
+		if m.cold {
+			options.Mode = migration.Cold
+		}
 		w.members = append(w.members, m)
 		all = append(all, record.Admit{
 			Migration: m.id, Workload: name, Source: "a", Target: "b", Epoch: 1, SourceBoot: "0", TargetBoot: "0", Deadline: w.now.Add(10 * time.Minute),
+			Options: options,
 		})
 	}
 	w.newLeader()
@@ -252,7 +264,7 @@ func (w *world) check() {
 		switch {
 		case source.runs && target.runs:
 			w.breaks("%s runs twice", m.name)
-		case safety.WritesKept(at.Verdict() == migration.Reclaim && target.wrote, false) != nil:
+		case safety.WritesKept(at.Verdict() == migration.Reclaim && target.promised, false) != nil:
 			w.breaks("the rollback of %s discards what it has written", m.name)
 		case at.Entered(migration.Frozen).IsZero() != first.Entered(migration.Frozen).IsZero():
 			w.breaks("only one of web and %s may freeze", m.name)

@@ -53,6 +53,7 @@ type Member struct {
 	group   *group
 	attempt int
 	left    bool
+	follows bool // see Follow
 }
 
 // Join adds migration id to the set of those in with. It returns nil if with is empty. The caller must Leave.
@@ -104,13 +105,17 @@ func (m *Member) Reach(p Point) bool {
 func (m *Member) arrive(p Point) (<-chan struct{}, error) {
 	m.sets.mu.Lock()
 	defer m.sets.mu.Unlock()
-	r, at := m.group, stop{m.attempt, p}
+	r := m.group
+	if m.follows {
+		m.attempt = r.attempt
+	}
+	at := stop{m.attempt, p}
 	if r.left == 0 && r.attempt == m.attempt && !slices.Contains(r.arrived[at], m) {
 		r.arrived[at] = append(r.arrived[at], m)
 		r.changed.Broadcast()
 	}
 	switch {
-	case len(r.arrived[at]) == r.size:
+	case r.hasPassed(at):
 		return nil, nil
 	case r.left > 0:
 		return nil, ErrLeft
@@ -118,6 +123,29 @@ func (m *Member) arrive(p Point) (<-chan struct{}, error) {
 		return nil, ErrAgain
 	}
 	return r.changed.Next(), nil
+}
+
+// hasPassed reports whether no member has yet to come to a stop.
+func (r *group) hasPassed(at stop) bool {
+	come := len(r.arrived[at])
+	for _, m := range r.members {
+		if m.follows && !slices.Contains(r.arrived[at], m) {
+			come++
+		}
+	}
+	return come == r.size
+}
+
+// Follow makes m count as having come to every point of every attempt. It can still wait for the others, in whatever attempt
+// they come, and must still Leave.
+func (m *Member) Follow() {
+	if m == nil {
+		return
+	}
+	m.sets.mu.Lock()
+	defer m.sets.mu.Unlock()
+	m.follows = true
+	m.group.changed.Broadcast()
 }
 
 // Again begins the next attempt, and makes the others do so. last is the final point of an attempt. If all members have
@@ -129,7 +157,7 @@ func (m *Member) Again(last Point) bool {
 	m.sets.mu.Lock()
 	defer m.sets.mu.Unlock()
 	r := m.group
-	if len(r.arrived[stop{m.attempt, last}]) == r.size {
+	if r.hasPassed(stop{m.attempt, last}) {
 		return false
 	}
 	m.attempt++

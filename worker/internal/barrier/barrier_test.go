@@ -42,3 +42,16 @@ func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {
 		}
 	})
 }
+
+func TestAMemberThatFollowsHoldsNobodyUpInAnyAttempt(t *testing.T) {
+	var sets Sets
+	cold, live := sets.Join("a", []migration.ID{"b"}), sets.Join("b", []migration.ID{"a"})
+	cold.Reach("frozen")
+	cold.Follow()
+	if cold.Reach("frozen") || !live.Again("clear") || cold.Reach("dumped") {
+		t.Fatal("a barrier was passed without the live member")
+	}
+	if !live.Reach("frozen") || !live.Reach("dumped") || cold.Wait(t.Context(), "dumped") != nil {
+		t.Error("the second attempt waits for the member that follows")
+	}
+}

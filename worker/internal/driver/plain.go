@@ -156,8 +156,10 @@ func (PlainTarget) Prepare(ctx context.Context, h *resources.Host, r *records.Re
 
 // Launch implements Target for a service.
 func (PlainTarget) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
-	if err := h.Address(r.Spec).Publish(ctx); err != nil {
-		return err
+	if !r.Cold.KeepsFence() {
+		if err := h.Address(r.Spec).Publish(ctx); err != nil {
+			return err
+		}
 	}
 	return r.Service.StartDisarmed(ctx)
 }

@@ -30,8 +30,8 @@ func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f f
 	return s.watch(ctx, after, f)
 }
 
-// CutOver implements workerapi.Worker. With the epoch of COMMIT, it tells the target of a cold move to go on without the
-// other members of its set.
+// CutOver implements workerapi.Worker. With the epoch of COMMIT, it tells a target to go on without the
+// cold members of its set.
 func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {

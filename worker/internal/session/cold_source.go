@@ -17,7 +17,10 @@ import (
 
 // coldSource is the source's strategy in a cold move. It copies the files while the program runs, shuts the program down
 // and sends the last changes. It sends no memory and does not use CRIU.
-type coldSource struct{ src *source }
+type coldSource struct {
+	src  *source
+	gate *connectionGate // nil unless packets wait at an address that it lends to live members
+}
 
 func (c *coldSource) acquire(ctx context.Context) (tree.SourceTree, error) {
 	s := c.src
@@ -27,15 +30,19 @@ func (c *coldSource) acquire(ctx context.Context) (tree.SourceTree, error) {
 func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, "", nil) }
 
 func (c *coldSource) freeze(ctx context.Context) error {
-	return c.src.set.stopInOrder(ctx, func() error {
+	stop := func() error {
 		_, err := c.src.run(ctx, c.src.snapshot().Freezing())
 		return err
-	})
+	}
+	if c.src.isMixed() {
+		return c.stopBesideLive(ctx, stop)
+	}
+	return c.src.set.stopInOrder(ctx, stop)
 }
 
 func (c *coldSource) giveBack(ctx context.Context, epoch migration.Epoch) error {
 	if c.src.currentRuling().Verdict != migration.Undecided { // without a verdict, stopped members do not start
-		c.src.awaitServers(ctx)
+		c.src.awaitServers(ctx, c.src.req.With)
 	}
 	return c.src.tree.Program().Resume(ctx, epoch)
 }
@@ -59,6 +66,9 @@ func (c *coldSource) do(ctx context.Context, op rules.Op) error {
 	case rules.StopCopying:
 		c.src.host.bandwidth.leave(c.src.req.Migration)
 		c.src.cutStream()
+		if c.gate != nil {
+			c.gate.open()
+		}
 		c.src.ending.Go(c.src.closeStream)
 		return nil
 	}
@@ -90,6 +100,7 @@ func (c *coldSource) copyFiles(ctx context.Context) error {
 				return err
 			}
 			ready = true
+			c.src.set.member.Reach(allCopied)
 			c.src.publish("", func(st *workerapi.SessionState) { st.Step = workerapi.StepReady })
 		}
 		select {
@@ -136,6 +147,7 @@ func (c *coldSource) round(ctx context.Context) error {
 	}
 	round, now := workerapi.Round{N: n, WireBytes: cost.WireBytes, Took: time.Since(begun)}, c.src.out.Progress()
 	expected := cutover.PredictCold(max(0, round.Took-files.Paced-files.Listening), c.src.req.Past)
+	c.src.floor.Store(int64(expected.Own + expected.Link))
 	c.src.publishProgress(func(p *workerapi.Progress) {
 		p.Rounds = append(append([]workerapi.Round(nil), p.Rounds[max(0, len(p.Rounds)+1-keptRounds):]...), round)
 		p.Round, p.WireBytes, p.Rate, p.TimeLeft = n, now.WireBytes, now.Rate, 0
@@ -169,6 +181,9 @@ func (c *coldSource) stopProgram(ctx context.Context) error {
 	c.src.setFrozen(begun)
 	err := c.src.tree.Program().Stop(ctx, c.src.req.Options.FreezeDeadline)
 	c.src.log.Info("the program was stopped", "took", time.Since(begun), "error", err)
+	if err == nil && !c.src.lendsAddress() {
+		err = c.src.tree.Network().Fence(ctx)
+	}
 	return errs.Wrap(err, "stop %s", c.src.req.Spec.Name)
 }
 

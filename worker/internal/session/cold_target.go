@@ -10,6 +10,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/transfer"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/barrier"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/internal/tree"
@@ -47,6 +48,11 @@ func (c *coldTarget) work(ctx context.Context) error {
 		return c.t.reservation.Files().Sync(ctx)
 	}
 	c.stream, c.in = transfer.NewReceiver(in), in
+	var member *barrier.Member
+	if c.t.isMixed() {
+		member = c.t.host.sets.Join(c.t.req.Migration, c.t.req.With)
+	}
+	defer member.Leave()
 	_, err := c.t.run(ctx, rules.Receiving)
 	if err == nil {
 		_, err = c.t.run(ctx, c.t.snapshot().Rebuilding())
@@ -56,6 +62,10 @@ func (c *coldTarget) work(ctx context.Context) error {
 	}
 	go c.stream.Close()
 	c.stream, c.in = nil, nil
+	if err == nil {
+		member.Follow()               // the live members may have waited for the files of a common volume
+		_ = member.Wait(ctx, allHeld) // if another has failed, the verdict is ABORT
+	}
 	return err
 }
 
@@ -86,13 +96,14 @@ func (c *coldTarget) doProgram(ctx context.Context, op rules.Op) error {
 		return errs.Wrap(program.Settle(ctx), "write the files of %s to the disks of %s", c.t.req.Spec.Name, c.t.host.cfg.Host)
 	case rules.Start:
 		c.t.decided()
-		return program.Start(ctx)
+		return program.Start(ctx, c.t.lendsAddress())
 	case rules.Probe:
 		return program.Probe(ctx, cmp.Or(c.t.req.Options.FreezeDeadline, migration.DefaultStartTime))
 	}
 	if err := program.Serve(ctx); err != nil {
 		return errs.Wrap(err, "let the clients of %s in", c.t.req.Spec.Name)
 	}
+	c.t.reachable.pass()
 	c.t.noteRelease()
 	return nil
 }

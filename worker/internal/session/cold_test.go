@@ -83,7 +83,7 @@ type coldReservation struct {
 
 func (c coldReservation) Program() tree.TargetProgram                { return c }
 func (c coldReservation) Settle(context.Context) error               { return c.steps.add("settle") }
-func (c coldReservation) Start(context.Context) error                { return c.steps.add("start") }
+func (c coldReservation) Start(context.Context, bool) error          { return c.steps.add("start") }
 func (c coldReservation) Probe(context.Context, time.Duration) error { return c.steps.add("probe") }
 func (c coldReservation) Serve(context.Context) error                { return c.steps.add("serve") }
 

@@ -28,12 +28,16 @@ type connectionGate struct {
 	drains    int            // calls of drain: one for each attempt to freeze
 }
 
-// shut holds back the tree's new connections until open is called.
-func (g *connectionGate) shut(set *sourceSet) {
+// holdRequests makes new connections to the tree's address wait until open is called.
+func (g *connectionGate) holdRequests() {
 	var err error
 	g.diversion, err = g.network.Divert(g.s.req.Target.Host)
 	g.warnUndiverted(err)
-	g.divert(tree.Diversion.Requests) // first, or the gate would drop some
+	g.divert(tree.Diversion.Requests)
+}
+
+// shut holds back all of the tree's new connections until open is called. It drops those that holdRequests does not keep.
+func (g *connectionGate) shut(set *sourceSet) {
 	if !set.alone() {
 		g.gate = g.network.ShutInSet(set.bridged())
 	} else {

@@ -102,6 +102,9 @@ func (l *liveSource) do(ctx context.Context, op rules.Op) (err error) {
 		l.stopCopying()
 		return nil
 	case rules.AnswerNo:
+		if l.hold != nil && l.src.currentRuling().Verdict != migration.Undecided {
+			l.src.awaitServers(ctx, l.src.coldMembers())
+		}
 		l.endWatch(ctx)
 		if l.src.takeBack(); l.hold != nil {
 			err = l.hold.Abort(ctx)
@@ -136,12 +139,16 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 	if err := l.src.set.wait(ctx, allGranted); err != nil {
 		return err
 	}
-	l.gate.shut(l.src.set)
+	l.gate.holdRequests()
 	defer func() {
 		if err != nil || l.src.set.alone() { // in a set stopCopying opens it, because another member may not be dumped yet
 			l.gate.open()
 		}
 	}()
+	if err := l.src.set.awaitStops(ctx); err != nil { // a member that stops may still connect to this one
+		return err
+	}
+	l.gate.shut(l.src.set)
 	for try := 1; ; try++ {
 		if err := l.gate.drain(ctx); err != nil {
 			return err

@@ -48,6 +48,9 @@ func (l *liveTarget) work(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+	if err := l.barPorts(ctx); err != nil {
+		return err
+	}
 	in := &incoming{ctx: ctx, reservation: l.t.reservation, migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
 	in.shared, in.begun = sharedmem.New(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean, in.shared.OwnIPC = l.lean, l.t.req.Inventory.OwnIPCNS
@@ -111,6 +114,10 @@ func (l *liveTarget) do(ctx context.Context, op rules.Op) error {
 		return l.awaitMemory(ctx)
 	case rules.TellHeld:
 		l.publishHeld()
+	case rules.AwaitServers:
+		return l.awaitServers(ctx)
+	case rules.AwaitCold:
+		return l.awaitCold(ctx)
 	case rules.LetRun:
 		return l.letRun(ctx)
 	case rules.SeeAlive:
@@ -189,7 +196,9 @@ func (l *liveTarget) letRun(ctx context.Context) error {
 	}
 	l.t.decided()
 	l.cache.settle(false)
-	l.letClientsIn(ctx)
+	if !l.t.isMixed() {
+		l.letClientsIn(ctx)
+	}
 	return nil
 }
 

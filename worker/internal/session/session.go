@@ -49,7 +49,7 @@ type session struct {
 	floor        atomic.Int64       // a source's latest cutover.Prediction.Floor, for the other members of its set
 	started      atomic.Int32       // how far the start on a cold target has come, for the other members; see startProbed
 	unchanged    atomic.Bool        // a target's tree has not changed its files, and never will
-	parted       atomic.Bool        // a cold target no longer shares its verdict with the other members
+	parted       atomic.Bool        // a target that waits for cold members no longer shares its verdict with them
 	reachable    milestone          // only the fence of an address still keeps clients from a target's tree
 	waited       atomic.Int64       // how long it has waited for the other members in the pause, in nanoseconds
 

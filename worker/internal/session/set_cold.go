@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/model/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/barrier"
@@ -25,12 +26,7 @@ func stoppedAbove(rank int) barrier.Point {
 // stopInOrder calls stop once the tree's clients in the set have stopped.
 func (set *sourceSet) stopInOrder(ctx context.Context, stop func() error) error {
 	own := set.s.req.Options.Rank
-	reachFrom := func(least int) {
-		for rank := max(0, least); rank <= len(set.s.req.With)+1; rank++ {
-			set.member.Reach(stoppedAbove(rank))
-		}
-	}
-	reachFrom(own)
+	set.reachStopsFrom(own)
 	if err := set.wait(ctx, stoppedAbove(own)); err != nil {
 		set.awaitVerdict(ctx)
 		return err
@@ -38,8 +34,15 @@ func (set *sourceSet) stopInOrder(ctx context.Context, stop func() error) error 
 	if err := stop(); err != nil {
 		return err
 	}
-	reachFrom(0)
+	set.reachStopsFrom(0)
 	return nil
+}
+
+// reachStopsFrom lets the members of that rank and above stop, as far as this one is concerned.
+func (set *sourceSet) reachStopsFrom(least int) {
+	for rank := max(0, least); rank <= len(set.s.req.With)+1; rank++ {
+		set.member.Reach(stoppedAbove(rank))
+	}
 }
 
 // waitStopped waits until no other member writes to the tree's volumes any more.
@@ -48,17 +51,20 @@ func (set *sourceSet) waitStopped(ctx context.Context) error {
 		return nil
 	}
 	defer set.awaitVerdict(ctx)
+	if set.s.isMixed() {
+		return set.wait(ctx, allDumped)
+	}
 	return set.wait(ctx, stoppedAbove(0))
 }
 
 // serversWithin is how long a rollback delays the start of a member for those of a lower rank.
 const serversWithin = 20 * time.Second
 
-// awaitServers waits in a rollback until the members of a lower rank have been started again.
-func (s *source) awaitServers(ctx context.Context) {
+// awaitServers waits in a rollback until those of the given members that have a lower rank run again.
+func (s *source) awaitServers(ctx context.Context, members []migration.ID) {
 	ctx, cancel := context.WithTimeout(ctx, serversWithin)
 	defer cancel()
-	for _, id := range s.req.With {
+	for _, id := range members {
 		wait.Until(ctx, membersPoll, func() bool {
 			other, err := s.host.find(id)
 			if err != nil || other.req.Options.Rank >= s.req.Options.Rank {
@@ -98,13 +104,16 @@ func (t *target) inStep(ctx context.Context, op rules.Op, do func() error) error
 		if err := t.awaitStarts(ctx, startJournaled, false); err != nil {
 			return err
 		}
+		if t.lendsAddress() {
+			t.awaitSharers(ctx)
+		}
 	}
 	return do()
 }
 
-// awaitStarts waits until the other members have reached a stage; with onlyServers, just those of a lower rank.
+// awaitStarts waits until the other cold members have reached a stage; with onlyServers, just those of a lower rank.
 func (t *target) awaitStarts(ctx context.Context, stage int32, onlyServers bool) error {
-	for _, id := range t.req.With {
+	for _, id := range t.coldMembers() {
 		for !t.parted.Load() {
 			if other, err := t.host.find(id); err == nil {
 				step := other.snapshot().Step

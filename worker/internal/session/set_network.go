@@ -71,8 +71,9 @@ func (set *sourceSet) bridged() (b inflight.Bridged) {
 	return b
 }
 
-// sharersWithin is how long an address stays fenced for other members that have ports at it.
-const sharersWithin = 200 * time.Millisecond
+// sharersWithin is how long an address stays fenced for other members that have ports at it. In a mixed set they
+// have barriers to remove first.
+const sharersWithin, mixedSharersWithin = 200 * time.Millisecond, time.Second
 
 // awaitSharers delays the opening of an address in the host's network until the other members with ports there take
 // packets. They would drop those that have waited.
@@ -81,7 +82,11 @@ func (t *target) awaitSharers(ctx context.Context) {
 		return
 	}
 	defer t.timeWait()()
-	ctx, cancel := context.WithTimeout(ctx, sharersWithin)
+	within := sharersWithin
+	if t.isMixed() {
+		within = mixedSharersWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for _, id := range t.req.With {
 		other, err := t.host.find(id)

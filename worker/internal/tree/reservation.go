@@ -46,6 +46,9 @@ type TargetProcess interface {
 	NetNS() string              // path of the tree's network namespace, or ""
 	// Kill kills the tree, held or not, and waits until no process is left. Its files stay. Idempotent.
 	Kill(ctx context.Context) error
+	// Bar keeps clients from these ports at the host's addresses, until Unbar or Discard. Both are idempotent.
+	Bar(ctx context.Context, ports []workerapi.Listener) error
+	Unbar() error
 	// ExpectDatagrams prepares the restored tree, which is held, for the datagrams that wait on its source.
 	ExpectDatagrams(queue.Datagrams)
 }
@@ -105,9 +108,10 @@ type TargetProgram interface {
 	// Settle puts the received files in their place and on the disk. Nothing runs.
 	Settle(ctx context.Context) error
 	// Start raises a barrier that keeps the workload's clients out, and starts its program, once. No boot starts it.
-	Start(ctx context.Context) error
+	// With fenced, the address stays fenced until Serve, because live members of its set have connections there.
+	Start(ctx context.Context, fenced bool) error
 	// Probe waits until the program listens as it did on its source, for at most limit after its start.
 	Probe(ctx context.Context, limit time.Duration) error
-	// Serve removes the barrier.
+	// Serve removes the barrier, and a fence that Start has left.
 	Serve(ctx context.Context) error
 }

@@ -133,7 +133,7 @@ type SourceContainer interface {
 
 // SourceProgram stops the program in a cold move. Its methods are idempotent, also across a crash.
 type SourceProgram interface {
-	// Stop asks the program to shut down, waits until no process is left, and fences the address. Nothing starts the
+	// Stop asks the program to shut down, and waits until no process is left. Nothing starts the
 	// program here until Resume. Stop fails unless the program has ended cleanly within grace (0 selects a default),
 	// and never kills its root process.
 	Stop(ctx context.Context, grace time.Duration) error

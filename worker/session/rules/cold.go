@@ -95,5 +95,6 @@ func listedCold() []Named {
 		{target, "cold: it receives", join(Receiving, settling)},
 		{target, "cold: COMMIT", join(verdict, Program{AwaitWork}, tryStart, serve)},
 		{target, "cold: the start fails", giveUp},
+		{target, "live beside cold members: COMMIT", join(verdict, Program{AwaitWork}, releaseBesideCold)},
 	}
 }

@@ -81,6 +81,10 @@ const (
 	Probe       // waits until it listens
 	WriteServes // journal: clients are about to reach it
 	Serve       // removes the barrier
+
+	// Only for the live target of a set in which other members move cold.
+	AwaitServers // waits until the cold members that it needs have started, unless one may need it
+	AwaitCold    // waits until no cold member can fail its start any more, and lets clients in
 )
 
 // ops defines every op. A new op needs a constant, a row here, and an implementation in worker/internal/session and testenv/sim.
@@ -157,6 +161,9 @@ var ops = [...]struct {
 	Probe:       {name: "probe it"},
 	WriteServes: {name: "journal: about to serve", journal: stepServe},
 	Serve:       {name: "let its clients in"},
+
+	AwaitServers: {name: "await its cold servers"},
+	AwaitCold:    {name: "await all cold members"},
 }
 
 // Ops lists every op.

@@ -29,7 +29,9 @@ var (
 	// A release is journaled before it is reported. Once reported, the source may be ended, so a restarted worker must
 	// know not to kill the copy even if its keeper has died.
 	releaseTree = Program{LetRun, Accept, SeeAlive, WriteRuled, TellReleased}
-	removeCopy  = Program{Refuse, Discard}
+	// A cold member's failed start takes its whole set back, so no client may reach a live one until that is ruled out.
+	releaseBesideCold = Program{AwaitServers, LetRun, AwaitCold, Accept, SeeAlive, WriteRuled, TellReleased}
+	removeCopy        = Program{Refuse, Discard}
 	// After COMMIT the files may be the newest, so only a verdict removes them.
 	makeDead   = Program{Refuse, Kill, NoteDead}
 	endSource  = Program{StopCopying, EndTree, Leave, DropImages}
@@ -66,6 +68,8 @@ func (s *Session) carryOut(a act) Program {
 		return Program{AwaitWork, WriteRuled, TellReleased}
 	case a == release && (s.Broken || s.Gone || !s.Holds):
 		return Program{AwaitWork, Deny}
+	case a == release && s.Mixed:
+		return join(Program{AwaitWork}, releaseBesideCold)
 	case a == release:
 		return join(Program{AwaitWork}, releaseTree)
 	case a == undo:

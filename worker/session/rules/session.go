@@ -16,6 +16,7 @@ type Session struct {
 	Final migration.FinalState // the tree's final state
 	Cold  bool                 // the move is cold: it stops the program and starts it anew
 	InSet bool                 // the tree shares its verdict with others
+	Mixed bool                 // some members of its set move live, and others cold
 
 	Ruled    bool // its verdict has been acted on
 	Holds    bool // the keeper holds the tree
@@ -30,9 +31,10 @@ type Session struct {
 // New returns the initial state for a request.
 func New(req workerapi.OpenRequest) Session {
 	final, _ := Outcome(req.Role, req.Options) // Registry has checked it
-	return Session{Final: final, Cold: req.Options.IsCold(), InSet: len(req.With) > 0, SessionState: workerapi.SessionState{
+	state := workerapi.SessionState{
 		Migration: req.Migration, Workload: req.Spec.Name, Role: req.Role, Epoch: req.Epoch, Step: workerapi.StepOpen, DryRun: req.DryRun,
-	}}
+	}
+	return Session{SessionState: state, Final: final, Cold: req.Options.IsCold(), InSet: len(req.With) > 0, Mixed: len(req.Restarting) > 0}
 }
 
 // Begin updates the state before op is executed.

@@ -39,6 +39,9 @@ func (v Migrations) WriteText(w io.Writer) {
 		blackout := "-"
 		if m.Blackout > 0 {
 			blackout = Span(m.Blackout) + ifCold(m.Options.IsCold())
+			if m.Options.IsLiveBesideCold() {
+				blackout += " partly cold"
+			}
 		} else if m.Phase.Final() { // a rollback may have paused the tree too
 			blackout = "unmeasured"
 		}
@@ -96,6 +99,8 @@ func (v Moved) WriteText(w io.Writer) {
 		pause = "the pause was not measured"
 	case m.Options.IsCold():
 		pause = "down for " + Span(m.Blackout) + ", from the order to stop until it served"
+	case m.Options.IsLiveBesideCold():
+		pause += ", while other members of its set restarted"
 	case d.Missed:
 		pause += fmt.Sprintf(", %s longer than the %s of --downtime", Span(d.Measured-d.Budget), Span(d.Budget))
 	default:

@@ -95,7 +95,7 @@ func (v Migrations) bySet() (rows Migrations) {
 	}
 	for _, row := range v {
 		var names []string
-		pause := row.Blackout
+		pause, options := row.Blackout, row.Options
 		for _, id := range append([]migration.ID{row.ID}, row.With...) {
 			m, listed := left[id]
 			if !listed || m.Verdict != row.Verdict {
@@ -103,13 +103,16 @@ func (v Migrations) bySet() (rows Migrations) {
 			}
 			delete(left, id)
 			names, pause = append(names, m.Workload), max(pause, m.Blackout)
+			if m.Options.IsLiveBesideCold() {
+				options = m.Options
+			}
 			// The row is that of a member that has not ended, or else of the one whose failure the others quote.
 			if row.Phase.Final() && (!m.Phase.Final() || len(m.Reason) < len(row.Reason)) {
 				row = m
 			}
 		}
 		if slices.Sort(names); len(names) > 0 {
-			row.Workload, row.Blackout = some(names, 4), pause
+			row.Workload, row.Blackout, row.Options = some(names, 4), pause, options
 			rows = append(rows, row)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/nft"
+	"drover/internal/linux/socktab"
 	"drover/worker/internal/network"
 )
 
@@ -19,6 +20,8 @@ type Barrier struct {
 	NetNS    string     // "" is the host's
 	Address  netip.Addr // takes no TCP connection at any port; it may be zero
 	TCP, UDP []netip.AddrPort
+	// Mutes also keeps the TCP ports from sending to other machines. A restored program has connections there.
+	Mutes bool
 }
 
 func (b Barrier) table() *nftables.Table {
@@ -59,6 +62,21 @@ func (b Barrier) Lift() error {
 	return errs.WrapAs(errs.Failed, err, "remove the barrier of service %s", b.Workload)
 }
 
+// DestroyOrphans removes the connections that a killed program has left at the barrier's ports. They would linger for
+// minutes, and keep the same connections from being restored here again.
+func (b Barrier) DestroyOrphans() error {
+	all, err := socktab.ListTCP(socktab.Connected)
+	if err != nil {
+		return err
+	}
+	isBarred := func(end netip.AddrPort) bool {
+		return slices.ContainsFunc(b.TCP, func(at netip.AddrPort) bool { return socktab.TCP{Local: at}.Takes(end) })
+	}
+	return socktab.DestroyTCP(slices.DeleteFunc(all, func(s socktab.TCP) bool {
+		return s.Inode != 0 || !isBarred(s.Local) && !(s.Remote.Addr().IsLoopback() && isBarred(s.Remote))
+	}))
+}
+
 // fill adds the rules to a table, and returns their chains. They come before NAT, which forwards a container's ports.
 func (b Barrier) fill(c *nftables.Conn, t *nftables.Table) (chains []*nftables.Chain, _ error) {
 	local, err := net.InterfaceAddrs()
@@ -80,6 +98,15 @@ func (b Barrier) fill(c *nftables.Conn, t *nftables.Table) (chains []*nftables.C
 	}
 	if b.Address.IsValid() && b.NetNS == "" {
 		add(chain("out", nftables.ChainHookOutput), nft.IsSYN, listenerIs(nft.Destination, b.Address), nft.Drop)
+	}
+	if b.Mutes {
+		out := chain("mute", nftables.ChainHookOutput)
+		add(out, nft.ToLoopback, nft.Accept)
+		for _, at := range b.TCP {
+			if at.Addr().IsValid() { // else it is a container's, whose packets are forwarded
+				add(out, nft.IsTCP, nft.PortIs(nft.Source, at.Port()), listenerIs(nft.Source, at.Addr()), nft.Drop)
+			}
+		}
 	}
 	for _, kind := range []struct {
 		packets nft.Part

@@ -60,9 +60,12 @@ func (sourceTree) Ask(context.Context, func(int64) int64, io.ReadWriter) (int64,
 	return 0, nil
 }
 
-func (reservation) Container() tree.TargetContainer           { return nil }
-func (reservation) Program() tree.TargetProgram               { return nil }
-func (reservation) NetNS() string                             { return "" }
-func (reservation) ExpectDatagrams(queue.Datagrams)           {}
-func (reservation) Wanted() *workerapi.Wanted                 { return nil }
-func (reservation) Tell(context.Context, io.ReadWriter) error { return nil }
+func (reservation) Container() tree.TargetContainer { return nil }
+func (reservation) Program() tree.TargetProgram     { return nil }
+func (reservation) NetNS() string                   { return "" }
+func (reservation) ExpectDatagrams(queue.Datagrams) {}
+
+func (reservation) Bar(context.Context, []workerapi.Listener) error { return nil }
+func (reservation) Unbar() error                                    { return nil }
+func (reservation) Wanted() *workerapi.Wanted                       { return nil }
+func (reservation) Tell(context.Context, io.ReadWriter) error       { return nil }

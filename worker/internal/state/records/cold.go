@@ -28,7 +28,12 @@ type Cold struct {
 	// Starts is when the target began to start the program. Discarded says that its files may be gone in part.
 	Starts    time.Time `json:"starts,omitzero"`
 	Discarded bool      `json:"discarded,omitempty"`
+	// Fenced says that the target keeps the address fenced for as long as the barrier stands.
+	Fenced bool `json:"fenced,omitempty"`
 }
+
+// KeepsFence reports whether the start of the program leaves its address fenced. c may be nil.
+func (c *Cold) KeepsFence() bool { return c != nil && c.Fenced }
 
 // NotBegun reports whether the source has yet to stop its program. c may be nil.
 func (c *Cold) NotBegun() bool { return c == nil || c.Stops.IsZero() }

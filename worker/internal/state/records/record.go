@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/tree/cgroup"
@@ -47,6 +48,8 @@ type Record struct {
 	Role      migration.Role `json:"role,omitempty"`
 	// Cold is set while Migration is a cold move.
 	Cold *Cold `json:"cold,omitempty"`
+	// Barred are the ports that a barrier closes for a tree that arrives live, until the cold members of its set have started.
+	Barred []workerapi.Listener `json:"barred,omitempty"`
 	// Flushed says that the files which Migration has brought here live are on the disks.
 	Flushed bool `json:"flushed,omitempty"`
 	// Undoing says that a rollback has begun to remove those files, so that what is at their paths may be the host's own.

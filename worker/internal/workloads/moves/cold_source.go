@@ -138,9 +138,6 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 		return errs.New(errs.Failed, "it has not stopped cleanly (%s), so its files may lack what it has acknowledged", unclean).
 			WithNext("%s; check its data, and repeat the move", r.Spec.WhereOutputIs("its host"))
 	}
-	if err := src.Fence(ctx); err != nil {
-		return err
-	}
 	_, err = src.change(ctx, func(r *records.Record) error {
 		r.ChangeCold(func(c *records.Cold) { c.Stopped = true })
 		return nil
@@ -154,6 +151,7 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	if r.Migration != src.id || r.Role != migration.Source || r.Cold.NotBegun() {
 		return src.Return(ctx, epoch)
 	}
+	src.kept.close()
 	unclean, err := src.shutDown(ctx, r)
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -15,6 +15,7 @@ import (
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/keeper"
 	"drover/worker/internal/output"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -70,13 +71,13 @@ func (s *reservation) Settle(ctx context.Context) error {
 }
 
 // Start implements tree.TargetProgram.
-func (s *reservation) Start(ctx context.Context) error {
+func (s *reservation) Start(ctx context.Context, fenced bool) error {
 	return s.e.WithLock(ctx, func() error {
 		r, err := s.own()
 		if err != nil || !r.Cold.Starts.IsZero() { // it was started before, and Probe finds the outcome
 			return err
 		}
-		r.ChangeCold(func(c *records.Cold) { c.Starts = time.Now().UTC() })
+		r.ChangeCold(func(c *records.Cold) { c.Starts, c.Fenced = time.Now().UTC(), fenced })
 		if err := s.mover.Here.Store.Put(r); err != nil {
 			return noStart(err)
 		}
@@ -226,15 +227,55 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 }
 
 // Serve implements tree.TargetProgram.
-func (s *reservation) Serve(context.Context) error {
+func (s *reservation) Serve(ctx context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil
 	}
-	return s.mover.Here.Barriers.Lift(traffic.Barrier(s.mover.Here, s.rec))
+	if err := s.mover.Here.Barriers.Lift(traffic.Barrier(s.mover.Here, s.rec)); err != nil {
+		return err
+	}
+	if r := s.e.Record(); r.Cold.KeepsFence() && r.Alive() {
+		return s.mover.Here.Address(r.Spec).Publish(ctx)
+	}
+	return nil
 }
 
-// endStartLocked undoes Start, if r is of a cold move. The caller holds the workload's lock.
+// Bar implements tree.TargetProcess.
+func (s *reservation) Bar(ctx context.Context, ports []workerapi.Listener) error {
+	return s.e.WithLock(ctx, func() error {
+		r := s.e.Record()
+		if r.Migration != s.id || r.State != records.Reserved {
+			return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.e.Name)
+		}
+		r.Barred = ports
+		if err := s.mover.Here.Store.Put(r); err != nil {
+			return err
+		}
+		return s.mover.Here.Barriers.Raise(traffic.Barrier(s.mover.Here, r))
+	})
+}
+
+// Unbar implements tree.TargetProcess. Accept clears Record.Barred.
+func (s *reservation) Unbar() error { return s.mover.unbar(s.e.Record()) }
+
+func (mv *Mover) unbar(r records.Record) error {
+	if len(r.Barred) == 0 {
+		return nil
+	}
+	return mv.Here.Barriers.Lift(traffic.Barrier(mv.Here, r))
+}
+
+// endStartLocked undoes Start or Bar. The caller holds the workload's lock.
 func (mv *Mover) endStartLocked(ctx context.Context, r records.Record) error {
+	if len(r.Barred) > 0 { // the tree may run behind its barrier
+		if err := keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), mv.Here.Images(r.Spec.Name)); err != nil {
+			return err
+		}
+		if err := traffic.Barrier(mv.Here, r).DestroyOrphans(); err != nil {
+			mv.Log.Warn("another move to this host may fail for some minutes", "workload", r.Spec.Name, "error", err)
+		}
+		return mv.unbar(r)
+	}
 	if r.Cold == nil || r.Cold.Starts.IsZero() {
 		return nil
 	}

@@ -252,7 +252,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		if st.Pid != pid {
 			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.e.Name, st.Pid, pid)
 		}
-		r.Epoch, r.Started = epoch, time.Now().UTC()
+		r.Epoch, r.Started, r.Barred = epoch, time.Now().UTC(), nil
 		r.Runs(pid, st.Birth, stopped)
 		crashed = st.Exited && (st.Signal != 0 || st.Known && st.Code != 0)
 		s.followDatagrams()
@@ -361,6 +361,10 @@ func (s *reservation) Keep(ctx context.Context) error {
 		return nil
 	}
 	if r.State == records.Reserved && r.Cold == nil {
+		if err := s.mover.unbar(r); err != nil {
+			return err
+		}
+		r.Barred = nil
 		r = s.acceptDeadLocked(ctx, r)
 	}
 	if err := s.unfenceCrashed(ctx, r); err != nil {

@@ -29,7 +29,7 @@ func (rc *Reconciler) afterSoftRebootLocked(ctx context.Context, e *registry.Ent
 		}
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx) // its migration takes the new boot id for proof of its death
 	}
-	if r.Boot == rc.Registry.Boot && r.Cold != nil && r.Role == migration.Target {
+	if r.Boot == rc.Registry.Boot && (r.Cold != nil || len(r.Barred) > 0) && r.Role == migration.Target {
 		err = errors.Join(err, rc.Here.Barriers.Lift(traffic.Barrier(rc.Here, r)))
 	}
 	kept := r.AddressKept == rc.Registry.Boot

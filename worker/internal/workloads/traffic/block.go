@@ -14,12 +14,15 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Barrier describes the firewall rules that keep clients away from a program that a cold move has started here, until
-// the move can no longer be rolled back.
+// Barrier describes the firewall rules that keep clients away from a program that a cold move has started here, or from
+// a live member of its set, until the move can no longer be rolled back.
 func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
 	a := here.Address(r.Spec)
-	b := inflight.Barrier{Workload: r.Spec.Name, NetNS: a.NetNS(), Address: a.Addr()}
-	for _, l := range r.Cold.Blocked {
+	b, ports := inflight.Barrier{Workload: r.Spec.Name, Mutes: r.Cold == nil}, r.Barred // a live member's address is fenced
+	if r.Cold != nil {
+		b.NetNS, b.Address, ports = a.NetNS(), a.Addr(), r.Cold.Blocked
+	}
+	for _, l := range ports {
 		addr, _ := netip.ParseAddr(l.Address) // the zero address matches any
 		at := netip.AddrPortFrom(addr, uint16(l.Port))
 		if l.IsUDP() {

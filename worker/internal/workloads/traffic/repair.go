@@ -80,11 +80,14 @@ func (rp *Repairer) resumeNetwork(r records.Record) {
 	if starts && !r.Cold.Discarded {
 		rp.Here.Barriers.Resume(Barrier(rp.Here, r), r.State != records.Reserved)
 	}
+	if len(r.Barred) > 0 && !r.Undoing {
+		rp.Here.Barriers.Resume(Barrier(rp.Here, r), false) // if it was lifted, the release is repeated
+	}
 	a := rp.Here.Address(r.Spec)
 	if !a.Addr().IsValid() {
 		return
 	}
-	fenced := r.State == workload.Fenced || r.IsAbandoned() || r.State == records.Reserved && !starts ||
+	fenced := r.State == workload.Fenced || r.IsAbandoned() || r.State == records.Reserved && (!starts || r.Cold.KeepsFence()) ||
 		r.IsSource() && (r.Cold != nil && r.Cold.Stopped || cgroup.Group(r.Place.Cgroup).Frozen())
 	if !fenced {
 		fenced, _ = network.Fenced(rp.Registry.Context(), a.NetNS(), a.Addr()) // a namespace that is gone has none
