@@ -38,6 +38,7 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"GET /v1/workloads":                  {{}, {"/v1/workloads?spec-once", ""}},
 	"GET /v1/workloads/{name}":           {{"/v1/workloads/redis", ""}, {"/v1/workloads/web", ""}},
 	"GET /v1/points":                     {{}, {"/v1/points?workload=redis", ""}},
+	"GET /v1/operations":                 {{}},
 	"GET /v1/drills":                     {{}},
 	"GET /v1/migrations":                 {{}},
 	"GET /v1/migrations/{id}":            {{}, {"/v1/migrations/{moving}", ""}},

@@ -210,16 +210,16 @@ func TestASiteComesUpWholeThoughItsClientIsGone(t *testing.T) {
 	})
 }
 
-func TestANewLeaderContinuesASiteWhenItIsAskedAgain(t *testing.T) {
+func TestANewLeaderContinuesASiteUnasked(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		site := c.lostSite()
-		c.leaveSite(c.any(), site)
+		c.leaveSite(c.any(), c.lostSite())
+		id := must(c.any().Operations(t.Context()))(t)[0].ID
 		c.kill(c.leader())
 		last := map[string]api.SiteResult{}
-		c.waitFor("a new leader has recovered the site", func() bool {
-			return c.any().RecoverSite(t.Context(), site, func(r api.SiteResult) error { last[r.Workload] = r; return nil }) == nil
-		})
-		if !last["w0"].Already || last["w1"].State != api.SiteWorks || last["w2"].State != api.SiteWorks {
+		for _, r := range c.await(id).Results() {
+			last[r.Name] = *r.Site
+		}
+		if last["w0"].Host != "beta" || last["w0"].Already || last["w1"].State != api.SiteWorks || last["w2"].State != api.SiteWorks {
 			t.Errorf("the results are %+v", last)
 		}
 		if w := must(c.any().Workload(t.Context(), "w0"))(t); w.Epoch != 2 {
