@@ -141,12 +141,11 @@ func (i Inventory) StaysStopped() []int {
 	return i.StoppedPids
 }
 
-// Replaces reports whether the move replaces a workload that the target lists: an earlier copy of this one, or one of
-// another member that has ended.
+// Replaces reports whether the move takes the place of a workload that the target lists: an earlier copy of this one, or of
+// another member. If that copy still has processes, the check of its own name refuses the move.
 func (i Inventory) Replaces(w workload.Status) bool {
 	epoch, isMember := i.Members[w.Name]
-	hasEnded := w.State == workload.Exited || w.State == workload.Lost
-	return w.Name == i.Workload || isMember && hasEnded && w.Epoch <= epoch
+	return w.Name == i.Workload || isMember && w.Epoch <= epoch
 }
 
 // Memory returns the tree's memory size.

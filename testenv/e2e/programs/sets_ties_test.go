@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/plain"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -336,4 +337,25 @@ func TestASetWithAVolumeInCommonReturnsAfterAFailover(t *testing.T) {
 		awaitSettled(t, s, "two")
 		on(t, s.Alpha, "grep "+mode+" /srv/both/file && ! grep 'in "+mode+"' /srv/both/late && grep -r 'unsaved in "+mode+"' /srv")
 	}
+
+	t.Log("copies that still have their memory are named once, and the advice removes them")
+	s.Do(t, "protect", "both", "--every", "1h", "--to", "beta")
+	for _, name := range members {
+		newestPoint(t, s, name)
+	}
+	fixture.Check(t, s.Alpha.Link().Cut())
+	s.AwaitSilent(t, "alpha")
+	s.Do(t, "recover", "one", "--off", "alpha", "--reason", "a test has cut it off")
+	fixture.Check(t, s.Alpha.Link().Heal())
+	for _, name := range members {
+		s.AwaitWorkload(t, name, "its old copy is stopped", func(w api.Workload) bool { return fixture.HasReason(w.Reasons, reason.CopyLeft) })
+	}
+	refused := s.Refuses(t, errs.Refused, []string{"one, two: a service of that name is fenced"}, "migrate", "both", "--to", "alpha")
+	for _, name := range members {
+		if !strings.Contains(refused.Complaint, "drover rm "+name+" --host alpha") || strings.Contains(refused.Complaint, "volume") {
+			t.Errorf("the refusal is %s", refused)
+		}
+		s.Do(t, "rm", name, "--host", "alpha")
+	}
+	s.Move(t, "both", "alpha")
 }
