@@ -227,56 +227,6 @@ func (rc *Recovery) withoutPoint(ctx context.Context, w casualty) (handled bool,
 	return false, nil
 }
 
-// restoreCasualty records the verdict, and has the workload restored from its newest point.
-func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migration.FinalState) error {
-	release, err := rc.lifecycle.Starting(w.Name)
-	if err != nil {
-		return err
-	}
-	defer release()
-	point, err := rc.failoverPoint(ctx, w, "")
-	if err != nil {
-		return err
-	}
-	point, leave, err := rc.placeCasualties(ctx, []casualty{w}, point, "")
-	if err != nil {
-		return err
-	}
-	defer leave()
-	free, err := rc.lifecycle.ClaimAddress(w.Spec)
-	if err != nil {
-		return err
-	}
-	defer free()
-	if w.expiry == nil {
-		err = rc.lifecycle.Relinquish(ctx, w.Workload, point.Host, false)
-	} else {
-		err = rc.addressSilent(ctx, w.Workload, point.Host)
-	}
-	if err != nil {
-		return err
-	}
-	change := record.WorkloadRecover{
-		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, PointNumber: point.Number, Expiry: w.expiry,
-	}
-	change.Earlier = point.Earlier
-	change.FilesOnly = w.filesOnly && final == migration.Running || startsAfresh(point, final)
-	if change.Resumed = w.Output.Covers(point) && !change.FilesOnly; change.Resumed {
-		point.Dir = point.Resume
-	}
-	given, err := rc.lifecycle.Give(ctx, w.Name, change)
-	if err != nil {
-		return err
-	}
-	rc.node.Log.Warn("a workload is recovered automatically", "workload", w.Name, "from", w.Owner, "to", point.Host,
-		"point", point.Time, "lease_expired", w.expiry != nil)
-	out, err := rc.bringBack(ctx, given, point, final, change.FilesOnly)
-	if out.Owner != "" && change.FilesOnly { // the files are recovered; a failed start counts as a crash of the workload
-		return nil
-	}
-	return adviseFilesOnly(err, w.Name, api.RecoverOptions{})
-}
-
 // failoverRank is preference for a failover. The host on which the last recovery failed comes last.
 func (rc *Recovery) failoverRank(w casualty, host string) int64 {
 	if r := w.Recovery; r != nil && r.Failed && r.To == host {

@@ -66,12 +66,8 @@ func (rc *Recovery) attemptFailovers(ctx context.Context, group []casualty) {
 			rest = append(rest, w)
 		}
 	}
-	switch {
-	case err != nil || len(rest) == 0:
-	case rest[0].SetName() == "":
-		err = rc.restoreCasualty(ctx, rest[0], rc.finalOf(rest[0]))
-	default:
-		err = rc.failOverSet(ctx, rest)
+	if err == nil && len(rest) > 0 {
+		err = rc.failOver(ctx, rest)
 	}
 	for _, w := range rest {
 		rc.noteAttempt(ctx, w, err)
@@ -86,18 +82,29 @@ func (rc *Recovery) finalOf(w casualty) migration.FinalState {
 	return migration.Running
 }
 
-// failOverSet is restoreCasualty for members of a set. They go where another member lives, if one does.
-func (rc *Recovery) failOverSet(ctx context.Context, group []casualty) error {
-	first, off := group[0], ""
+// failOver records the verdict for the members of a set, and has them restored from their newest points. They go where
+// another member lives, if one does. A failed start on a point's files is no error, but counts as a crash.
+func (rc *Recovery) failOver(ctx context.Context, group []casualty) error {
+	first := group[0]
 	done, err := rc.awaitTurn(ctx, first.Name)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if slices.ContainsFunc(group, func(w casualty) bool { return w.expiry != nil }) {
-		off = first.Owner
+	o := api.RecoverOptions{FilesOnly: true}
+	off := ""
+	for _, w := range group {
+		release, err := rc.lifecycle.Starting(w.Name)
+		if err != nil {
+			return err
+		}
+		defer release()
+		o.FilesOnly = o.FilesOnly && w.filesOnly
+		if w.expiry != nil {
+			off = first.Owner
+		}
 	}
-	o := api.RecoverOptions{To: rc.hostOfSet(first.Workload, off), FilesOnly: true}
+	o.To = rc.hostOfSet(first.Workload, off)
 	point, err := rc.failoverPoint(ctx, first, o.To)
 	if err != nil {
 		return err
@@ -109,14 +116,10 @@ func (rc *Recovery) failOverSet(ctx context.Context, group []casualty) error {
 	defer leave()
 	o.To = cmp.Or(o.To, point.Host)
 	var all []member
-	for _, w := range group {
-		release, err := rc.lifecycle.Starting(w.Name)
-		if err != nil {
-			return err
+	for i, w := range group {
+		if i > 0 {
+			point, err = rc.failoverPoint(ctx, w, o.To)
 		}
-		defer release()
-		point, err := rc.failoverPoint(ctx, w, o.To)
-		o.FilesOnly = o.FilesOnly && w.filesOnly
 		if err == nil && w.expiry != nil {
 			err = rc.addressSilent(ctx, w.Workload, o.To)
 		}

@@ -1,32 +1,14 @@
 package recovery
 
 import (
-	"context"
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
-
-// bringBack has a workload's new owner restore it from a point, or only start it on the point's files.
-func (rc *Recovery) bringBack(
-	ctx context.Context, w record.Workload, point api.Point, final migration.FinalState, filesOnly bool,
-) (api.Workload, error) {
-	out, err := rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Calls) (workload.Status, error) {
-		if !filesOnly {
-			return host.Restore(ctx, w.Name, point.Dir, final, w.Epoch, w.PointsKey)
-		}
-		return host.StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
-	})
-	if err == nil && filesOnly {
-		err = failedStart(out)
-	}
-	return out, err
-}
 
 // startsAfresh reports whether a recovery has to start the workload on a point's files, because the point has no processes.
 // It never starts one that is to stay stopped: the host refuses that recovery.

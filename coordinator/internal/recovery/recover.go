@@ -108,46 +108,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		}
 		point = placed
 	}
-	if len(others) > 0 {
-		return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
-	}
-	earlier := point.Earlier
-	if point, err = rc.fetch(ctx, w, point, o.To); err != nil {
-		return out, err
-	}
-	free, err := rc.lifecycle.ClaimAddress(w.Spec)
-	if err != nil {
-		return out, err
-	}
-	defer free()
-	if err := rc.lifecycle.Relinquish(ctx, w, point.Host, vouched); err != nil {
-		return out, err
-	}
-	o.FilesOnly = o.FilesOnly || startsAfresh(point, o.Final)
-	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
-		PointEpoch: point.Epoch, PointNumber: point.Number, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly, Earlier: earlier}
-	if vouched {
-		change.Off, change.Reason = o.Off, o.Reason
-		rc.node.Log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
-			base.By(ctx), "reason", o.Reason)
-	}
-	if change.Resumed = w.Output.Covers(point) && !o.FilesOnly; change.Resumed {
-		point.Dir = point.Resume
-	}
-	last := w.Recovery.Stands()
-	if w, err = rc.lifecycle.Give(ctx, name, change); err != nil {
-		return out, err
-	}
-	out.Recovery, out.Without = *w.Recovery, rc.notBackAt(point, last)
-	out.Workload, err = rc.bringBack(ctx, w, point, o.Final, o.FilesOnly)
-	err = adviseFilesOnly(err, name, o)
-	if note := earlierNote(name, out.Recovery); note != "" && err == nil {
-		out.Workload.Status.Notes = append(out.Workload.Status.Notes, note)
-	}
-	if holder := errs.About(err, errs.AddressTaken); vouched && holder != "" && holder != workload.ThisHost {
-		err = notOff(w, o.Off, holder)
-	}
-	return out, err
+	return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
 }
 
 // mayRecoverSoon is mayRecover, but waits for the record if the tree has only just ended. It then updates w.

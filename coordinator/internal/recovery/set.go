@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -14,8 +15,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// A set is recovered on one host, or not at all. Every member is checked and has its point there before the record gives
-// any of them away, and the host lets none run until it has rebuilt all.
+// A set is recovered on one host, or not at all, and a lone workload as a set of one. Every member is checked and has its
+// point there before the record gives any of them away, and the host lets none run until it has rebuilt all.
 
 // member is a workload that is recovered with its set.
 type member struct {
@@ -51,7 +52,7 @@ func (rc *Recovery) downWith(w record.Workload, point api.Point, o api.RecoverOp
 	return down
 }
 
-// recoverSet is the rest of recoverOnce for a workload whose set is down. The caller has claimed and checked first.
+// recoverSet is the rest of recoverOnce. The caller has claimed and checked first, and others have gone down with it.
 func (rc *Recovery) recoverSet(ctx context.Context, first member, others []record.Workload, o api.RecoverOptions) (out api.Recovered, err error) {
 	asked := o
 	o.To, first.final = cmp.Or(o.To, first.point.Host), o.Final
@@ -70,15 +71,26 @@ func (rc *Recovery) recoverSet(ctx context.Context, first member, others []recor
 		all = append(all, m)
 	}
 	back, err := rc.restoreSet(ctx, all, o)
+	if holder := errs.About(err, errs.AddressTaken); first.vouched && holder != "" && holder != workload.ThisHost {
+		addressed := all[max(0, slices.IndexFunc(all, func(m member) bool { return m.Spec.Address != "" }))]
+		return out, notOff(addressed.Workload, o.Off, holder)
+	}
 	if err != nil {
 		return out, adviseFilesOnly(err, first.Name, asked)
 	}
-	out.Workload, out.Recovery, out.Without = back[0], *all[0].Recovery, rc.notBackAt(first.point, nil)
+	out.Workload, out.Recovery = back[0], *all[0].Recovery
+	out.Without = slices.DeleteFunc(slices.Clone(rc.notBackAt(all[0].point, first.Recovery.Stands())), func(name string) bool {
+		return slices.ContainsFunc(all, func(m member) bool { return m.Name == name })
+	})
 	out.Workload.Status.Notes = nil
 	for i, w := range back {
+		prefix := ""
+		if len(all) > 1 {
+			prefix = w.Name + ": "
+		}
 		for _, note := range append(w.Status.Notes, earlierNote(w.Name, *all[i].Recovery)) {
 			if note != "" {
-				out.Workload.Status.Notes = append(out.Workload.Status.Notes, w.Name+": "+note)
+				out.Workload.Status.Notes = append(out.Workload.Status.Notes, prefix+note)
 			}
 		}
 		if i > 0 {
@@ -154,8 +166,8 @@ func (rc *Recovery) giveSet(ctx context.Context, all []member, o api.RecoverOpti
 		if err != nil {
 			return req, err
 		}
-		rc.node.Log.Warn("a workload is recovered with its set", "workload", m.Name, "from", m.Owner, "to", o.To, "point", p.Time,
-			"declared_off", m.vouched, "lease_expired", m.expiry != nil)
+		rc.node.Log.Warn("a workload is recovered", "workload", m.Name, "from", m.Owner, "to", o.To, "point", p.Time, "by", base.By(ctx),
+			"declared_off", m.vouched, "reason", change.Reason, "lease_expired", m.expiry != nil)
 		all[i].Workload, all[i].point = w, p
 		req.Members = append(req.Members, workerapi.MemberRestore{
 			Name: w.Name, Dir: p.Dir, Final: m.final, Epoch: w.Epoch, Key: w.PointsKey, FilesOnly: change.FilesOnly,
@@ -170,9 +182,20 @@ func (rc *Recovery) orderSet(ctx context.Context, host string, req workerapi.Set
 	if err != nil {
 		return nil, err
 	}
+	if len(req.Members) == 1 { // it need not wait for anybody
+		st, err := restoreAlone(ctx, rc.fleet.Worker(h), req.Members[0])
+		return []workload.Status{st}, err
+	}
 	states, err := rc.fleet.Worker(h).RestoreSet(ctx, req)
 	if err == nil && len(states) != len(req.Members) {
 		err = errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(states), len(req.Members))
 	}
 	return states, err
+}
+
+func restoreAlone(ctx context.Context, host workerapi.Calls, m workerapi.MemberRestore) (workload.Status, error) {
+	if m.FilesOnly {
+		return host.StartOnFiles(ctx, m.Name, workerapi.FilesRequest{Dir: m.Dir, Epoch: m.Epoch, Key: m.Key})
+	}
+	return host.Restore(ctx, m.Name, m.Dir, m.Final, m.Epoch, m.Key)
 }
