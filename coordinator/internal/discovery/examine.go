@@ -139,7 +139,7 @@ func (d *Discovery) checkTargets(ctx context.Context, host string, names []strin
 		if inv, ok := inspected[name]; ok {
 			trees = append(trees, moves.Tree{Spec: *byName[name].Spec, Inventory: inv})
 		} else if w, err := d.node.Workload(name); err == nil {
-			adopted, set = append(adopted, name), cmp.Or(set, w.Labels[api.SetLabel])
+			adopted, set = append(adopted, name), cmp.Or(set, w.SetName())
 		}
 	}
 	for _, t := range trees { // a compose project gives the set its name

@@ -21,7 +21,7 @@ var world = []Event{
 	event(Fault, "damaged-point", 6, "$S"),
 	event(Fault, "clock-step", 4, "{$H|$H|$C} {1h|-1h} $D"),
 	event(Fault, "killed-daemon", 10, "{$H|$H|$H|$C}"),
-	event(Fault, "lost-in-operation", 12, victims+"adopt $A", victims+"prepare ~$W", victims+"{start|stop|restart} {$W|set/web}",
+	event(Fault, "lost-in-operation", 12, victims+"adopt {box|web|store}", victims+"prepare ~$W", victims+"{start|stop|restart} {$W|set/web}",
 		victims+"protect $W --every 6s", victims+"{drill|recover} $S", victims+"{unprotect $W|release $A}"),
 	event(Disaster, Upgrade, 2, ""),
 	event(Procedure, "port-handover", 4, ""),
