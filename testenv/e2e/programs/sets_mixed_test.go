@@ -170,8 +170,16 @@ func TestAColdMemberStartsBesideItsLiveServer(t *testing.T) {
 	servesOn("alpha")
 	provesAll(t, s, members...)
 
+	t.Log("all go back if the target loses its power while the shop starts")
+	on(t, s.Beta, "mv /srv/broken /srv/slow; sync")
+	s.Do(t, "migrate", "site", "--to", "beta", "--fallback", "cold", "--detach")
+	soon(t, s.Beta, "systemctl is-active shop && redis-cli ping")
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	servesOn("alpha")
+	on(t, s.Beta, "! pgrep -f '[r]edis-server|[n]ginx:|[s]hop.py'")
+
 	t.Log("no client gets in until the shop has started, also across a crash of the target's worker")
-	on(t, s.Beta, "mv /srv/broken /srv/slow")
 	s.Do(t, "migrate", "site", "--to", "beta", "--fallback", "cold", "--detach")
 	soon(t, s.Beta, "systemctl is-active shop && redis-cli ping")
 	const isClosed = "nft list table inet drover-starting-web && nft list tables | grep drover-fence"
