@@ -70,7 +70,7 @@
 // A dump is repeated if a thread is about to handle a fault, such as SIGSEGV, or has just been sent SIGSTOP or SIGCONT
 // (faults.go, signals.go). CRIU would lose that signal, and after a fault it would end the process. Once a dump has
 // failed on an unaccepted Unix connection, all later dumps of the tree on that host stop the clients first
-// (unaccepted.go).
+// (unaccepted.go). A restore point hides such connections from CRIU if they are with another program (backlog.go).
 //
 // # The restore
 //

@@ -155,7 +155,10 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 		return err
 	}
 	s.startConcurrentWork(ctx)
-	return errors.Join(s.listRemainingExternals(), d.proxies.make(d.hidden))
+	if err := errors.Join(s.listRemainingExternals(), d.proxies.make(d.hidden)); err != nil {
+		return err
+	}
+	return d.hideBacklog(ctx, s.req.Options)
 }
 
 // checkStopped ends the cgroup freeze, so that CRIU can run code in the tree. It fails if the tree cannot be dumped now:

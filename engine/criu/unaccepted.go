@@ -118,7 +118,7 @@ func socketHolders(pids []int) map[uint32][]int {
 func (d *dump) unaccepted(holders map[uint32][]int, busy listeners) (waiting int) {
 	all, _ := unixSocketsOf(d.tree.Pid) // the dump reports a tree that is gone
 	for inode, s := range all {
-		if holders[inode] != nil && slices.ContainsFunc(s.Waiting, func(client uint32) bool { return client == 0 || all[client].Unread > 0 }) {
+		if holders[inode] != nil && slices.ContainsFunc(s.Waiting, func(client uint32) bool { return isRefused(all, client) }) {
 			busy[inode], waiting = true, waiting+len(s.Waiting)
 		}
 	}

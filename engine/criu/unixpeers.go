@@ -28,6 +28,14 @@ func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, er
 			return nil, err
 		}
 	}
+	for inode, listener := range all { // a listener that still runs may accept its clients before CRIU looks at them
+		for _, client := range listener.Waiting {
+			if s, open := all[client]; open {
+				s.Peer = inode
+				all[client] = s
+			}
+		}
+	}
 	leave := func(inode uint64) { external = append(external, fmt.Sprintf("unix[%d]", inode)) }
 	peerOutside := map[uint64]bool{}
 	for inode, s := range all {

@@ -25,6 +25,7 @@
 //   - site: the modules of Python and nginx for testenv/e2e/site.
 //   - bare: takes away redis, nginx, PostgreSQL, Python and cron, with their users; apt finds them and site in a local
 //     folder.
+//   - lamp: Apache, php-fpm and MariaDB.
 //   - bird: BIRD 2.
 //   - ufw, firewalld: that firewall with Debian's defaults, in place of nftables.service; starts only under --systemd,
 //     and you have to open it (docs/network.md).

@@ -39,6 +39,7 @@ var extras = []extra{
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
 	{name: Site, packages: sitePackages},
+	{name: "lamp", packages: []string{"apache2", "php-fpm", "php-mysql", "mariadb-server"}},
 	{name: "bird", packages: []string{"bird2"}},
 	{name: "ufw", packages: []string{"ufw"}, args: []string{`--customize-hook=sed -i s/^ENABLED=no/ENABLED=yes/ "$1/etc/ufw/ufw.conf"`}},
 	{name: "firewalld", packages: []string{"firewalld"}},

@@ -109,6 +109,7 @@ var slowTests = testList{
 	"testenv/e2e/site": {
 		"TestABareHostIsPreparedForASite",
 		"TestTheManualLeadsASiteToABareHost",
+		"TestThePointsOfALoadedSiteAreOfOneInstant",
 	},
 	"testenv/e2e/upgrade": {
 		"TestAContainerGetsANewKeeperByItself",

@@ -37,11 +37,12 @@ func (pr *Protector) PointReasons(
 	if st.State == workload.Silent || now.Sub(since) <= 2*w.Protection.Every+protect.PointSlack || len(why) > 0 && !pr.stillSends(w, now) {
 		return append(why, apart...)
 	}
-	if st.Points != nil && st.Points.Late != "" {
-		text += "; " + w.Owner + ": " + st.Points.Late
-	}
 	late := reason.New(reason.PointsLate, "%s", text).
 		WithCommand("drover list points %s shows who keeps them; if they take too long: drover protect %[1]s --every TIME", w.Name)
+	if st.Points != nil && st.Points.Late != "" {
+		late.Text += "; " + w.Owner + ": " + st.Points.Late
+		late = late.WithCommand("fix that, and the next try takes a point; drover list points %s shows who keeps them", w.Name)
+	}
 	for _, host := range pr.protections.sentTo(w.Name) {
 		if pr.fleet.Silent(host, now) {
 			late = late.WithCommand("%s stores them and is silent: drover explain host/%[1]s", host)

@@ -6,8 +6,9 @@
 // thread resumes with the same registers and signal mask, and the kernel restarts an interrupted system call. This maps
 // nothing, writes no memory and uses no stack.
 //
-// The injector makes other calls in the same way, in a tree or in CRIU. It can trace a restoring CRIU (tracer.go). It
-// also thaws a frozen tree so that its interrupted system calls go on (resume.go, [drover/internal/linux/calls]).
+// The injector makes other calls in the same way, in a tree or in CRIU. It can trace a restoring CRIU (tracer.go), and
+// a dumping one while it lists sockets (backlog.go). It also thaws a frozen tree so that its interrupted system calls go
+// on (resume.go, [drover/internal/linux/calls]).
 //
 // The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go
 // and thread.go. The arch files hold the architecture-specific code. registers.go saves what CRIU loses on arm64.

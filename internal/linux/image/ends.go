@@ -44,6 +44,9 @@ type End struct {
 	Path string `json:"path,omitempty"`
 	// Inside says that the tree has the other end of a TCP connection too.
 	Inside bool `json:"-"`
+	// Waiting says that a unix connection has not been accepted yet, at a listener outside the tree. The images do not have that
+	// listener's address. CRIU cannot restore such an end.
+	Waiting bool `json:"-"`
 	// Over says that a TCP connection has ended, and only its socket is left.
 	Over bool `json:"-"`
 }
@@ -51,7 +54,7 @@ type End struct {
 // IsCarried reports whether the end is in CarriedImage, and not in CRIU's images.
 func (e End) IsCarried() bool { return e.ID >= firstCarriedID }
 
-// Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer is outside the tree.
+// Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer or listener is outside the tree.
 func Ends(dir string) ([]End, error) {
 	carried, err := ReadCarried(dir)
 	if err != nil {
@@ -68,6 +71,7 @@ func endsWith(dir string, carried Carried) (all []End, err error) {
 	var local []End                  // unix sockets
 	peers := map[uint64]uint32{}     // the peer's inode for each unix socket, by id
 	outside := map[uint32]string{}   // the names of unix sockets outside the tree, by inode
+	inside := map[uint32]bool{}      // the inodes of the tree's unix streams and listeners
 	listens := map[uint16]bool{}     // ports
 	tcp := map[Connection]struct{}{} // those whose peer has an address of the tree; without Accepted
 	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
@@ -95,6 +99,7 @@ func endsWith(dir string, carried Carried) (all []End, err error) {
 		case s.number(3) != unix.SOCK_DGRAM:
 			e.Transport, e.Path = UnixStream, socktab.UnixName(s.text(11))
 			local, peers[e.ID] = append(local, e), uint32(s.number(8))
+			inside[e.Inode] = true
 		}
 		return nil
 	})
@@ -120,7 +125,10 @@ func endsWith(dir string, carried Carried) (all []End, err error) {
 		}
 	}
 	for _, e := range local {
-		if name, is := outside[peers[e.ID]]; is {
+		peer := peers[e.ID]
+		name, accepted := outside[peer]
+		e.Waiting = peer != 0 && !accepted && !inside[peer]
+		if accepted || e.Waiting {
 			e.Path = cmp.Or(name, e.Path)
 			all = append(all, e)
 		}

@@ -36,6 +36,26 @@ func TestACutTakesOnlyItsConnectionOutOfTheImages(t *testing.T) {
 	}
 }
 
+func TestAClientThatWaitsAtAListenerOutsideIsAnEnd(t *testing.T) {
+	const unixField, listener, outside = 16, 20, 99
+	out := imageHead(magicFiles)
+	for id, socket := range [][]uint64{{listener, tcpListen, 0}, {21, tcpEstablished, listener}, {22, tcpEstablished, outside}, {23, tcpClose, 0}} {
+		entry := withNumbers(nil, 1, uint64(id), 2, socket[0], 3, unix.SOCK_STREAM, 4, socket[1], 8, socket[2])
+		out = withRecord(out, withText(withNumbers(nil, 1, typeUnix, 2, uint64(id)), unixField, string(entry)))
+	}
+	dir := dirWithFiles(t, out)
+	all, err := Ends(dir)
+	if err != nil || len(all) != 1 || all[0].Inode != 22 || !all[0].Waiting {
+		t.Fatalf("the ends are %+v: %v", all, err)
+	}
+	if err := Cut(dir, all); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := Ends(dir); err != nil || len(left) != 0 {
+		t.Errorf("%+v are left: %v", left, err)
+	}
+}
+
 func TestAConnectionGetsAnotherLocalEnd(t *testing.T) {
 	dir := dirWithFiles(t, connectedFiles())
 	all, err := Ends(dir)

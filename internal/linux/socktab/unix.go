@@ -2,7 +2,9 @@ package socktab
 
 import (
 	"encoding/binary"
+	"slices"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -81,4 +83,33 @@ func ListUnix() (map[uint32]Unix, error) {
 		all[binary.NativeEndian.Uint32(m[4:])] = s
 	}
 	return all, nil
+}
+
+// HideBacklog edits a netlink reply that lists unix sockets, and returns which of these inodes it has. Such a client then seems
+// to have sent nothing that is unread, and such a listener to have no closed connection. Any other data stays as it is.
+func HideBacklog(reply []byte, inodes map[uint32]bool) (found []uint32) {
+	messages, _ := syscall.ParseNetlinkMessage(reply) // it may be something else
+	for _, m := range messages {
+		if m.Header.Type != unix.SOCK_DIAG_BY_FAMILY || len(m.Data) < messageLen || m.Data[0] != unix.AF_UNIX {
+			continue
+		}
+		inode := binary.NativeEndian.Uint32(m.Data[4:])
+		if !inodes[inode] {
+			continue
+		}
+		found = append(found, inode)
+		for a := range rawnl.Each(m.Data[messageLen:]) {
+			switch {
+			case a.Type == queuesAttribute && len(a.Value) >= 8 && m.Data[2] != unix.BPF_TCP_LISTEN: // there it is the longest backlog
+				clear(a.Value[4:8])
+			case a.Type == waitingAttribute:
+				for client := range slices.Chunk(a.Value, 4) {
+					if rawnl.Uint32(client) == 0 {
+						copy(client, rawnl.U32(inode)) // a listener is nobody's client
+					}
+				}
+			}
+		}
+	}
+	return found
 }

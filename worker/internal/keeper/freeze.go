@@ -23,6 +23,11 @@ func (c *Client) Freezer() engine.Engine { return freezeOnly{c} }
 type freezeOnly struct{ *Client }
 
 func (c freezeOnly) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
+	if req.BeforeFreeze != nil {
+		if err := req.BeforeFreeze(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.noteDump(req.Images.Name()); err != nil { // so that the next worker thaws it, if the keeper dies too
 		return nil, err
 	}

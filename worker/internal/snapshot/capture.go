@@ -4,12 +4,15 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"math"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -23,6 +26,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -52,10 +56,9 @@ type capture struct {
 	tracked *trackedMemory
 	whole   whole
 
-	// Sharers lists the processes of other workloads that write to the tree's volumes. Dumped is called between CRIU's dump
-	// and the last pass over the files. Both may be nil.
+	// Sharers lists the processes of other workloads that write to the tree's volumes. It may be nil.
 	Sharers func() []int
-	Dumped  func()
+	With    *points.Party // keeps the dump in step with those of other trees; nil if it is captured alone
 
 	filesOnly bool // the processes are left out, and with them the files in memory
 	torn      bool // a pass of the frozen tree was cut short
@@ -183,28 +186,49 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 // dump writes the images, and returns while the tree is held. What has changed since the last round is copied meanwhile.
 // frozen is called when the tree stands still.
 func (c *capture) dump(ctx context.Context, req engine.DumpRequest, frozen func(at time.Time)) (engine.Hold, error) {
-	last := mirror.PassOptions{When: mirror.Still, Last: true}
-	req.AtFreeze = func(context.Context) error { // finish copying even if the dump fails: see Retry
-		frozen(time.Now()) // it may wait for the other writers of the files
-		last.Since = time.Now()
+	var since time.Time
+	var copying errgroup.Group // it finishes even if the dump fails: see Retry
+	req.AtFreeze = func(still context.Context) error {
+		at := time.Now()
+		frozen(at)
+		if c.With != nil {
+			if err := c.With.Frozen(still, at); err != nil {
+				return err
+			}
+		}
+		since = time.Now()
 		if changed, err := c.meetMounts(); changed || err != nil {
 			return errors.Join(err, errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment))
 		}
-		err := c.tracked.changed(ctx, c.held)
-		if err == nil {
-			err = c.sendFiles(ctx, mirror.PassOptions{When: mirror.Still, Since: last.Since}, c.held)
+		copying.Go(func() error { return c.copyFrozen(ctx, since) })
+		if c.With != nil { // CRIU waits for this function
+			return nil
 		}
-		c.torn, last.When = err != nil, mirror.Again
-		return err
+		return copying.Wait()
+	}
+	if c.With != nil {
+		req.Options.InSet = true // connections between the trees change until all are frozen
+		req.BeforeFreeze = c.With.Poised
 	}
 	hold, err := c.Engine.Dump(ctx, req)
-	if err != nil {
-		return nil, err
+	if err == nil && c.With != nil {
+		err = c.With.Dumped(ctx)
 	}
-	if c.Dumped != nil {
-		c.Dumped()
+	if err := cmp.Or(err, copying.Wait()); err != nil {
+		return hold, err
 	}
-	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
+	// CRIU has made links to deleted open files.
+	return hold, c.sendFiles(ctx, mirror.PassOptions{When: mirror.Again, Since: since, Last: true}, c.held)
+}
+
+// copyFrozen copies what has changed between the last round and the freeze.
+func (c *capture) copyFrozen(ctx context.Context, since time.Time) error {
+	err := c.tracked.changed(ctx, c.held)
+	if err == nil {
+		err = c.sendFiles(ctx, mirror.PassOptions{When: mirror.Still, Since: since}, c.held)
+	}
+	c.torn = err != nil
+	return err
 }
 
 // Attempts and pause for a dump that fails transiently.

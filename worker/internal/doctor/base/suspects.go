@@ -23,6 +23,8 @@ type Blocker struct {
 	Fix    string
 	// Resettable says that --reset-connections lifts the refusal.
 	Resettable bool
+	// InPoints says that it is no reason to give up a host of restore points, which are tried until one succeeds.
+	InPoints bool
 }
 
 // suspect is one observation of a blocker in a process.
@@ -85,6 +87,7 @@ func (list *Suspects) Confirm(ctx context.Context, f *Findings) error {
 		if !told[s.Blocker] {
 			f.Refuse(s.Check, s.Fix, "process %s %s%s", s.Owner, s.Detail, s.What)
 			f.List[len(f.List)-1].Resettable = s.Resettable
+			f.List[len(f.List)-1].InPoints = s.InPoints
 		}
 		told[s.Blocker] = true
 	}

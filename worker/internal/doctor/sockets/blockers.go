@@ -24,9 +24,10 @@ var (
 		Fix:    "try again when it has cleared UDP_CORK",
 	}
 	UnacceptedUnix = &base.Blocker{
-		Check:  "sockets",
-		Detail: "has a unix connection that waits to be accepted, and that CRIU cannot dump: ",
-		Fix:    acceptFix,
+		Check:    "sockets",
+		Detail:   "has a unix connection that waits to be accepted, and that CRIU cannot dump: ",
+		Fix:      acceptFix,
+		InPoints: true,
 	}
 	UnacceptedTCP = &base.Blocker{
 		Check:  "tcp",

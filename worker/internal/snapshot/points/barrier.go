@@ -3,59 +3,99 @@ package points
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/wait"
+	"drover/worker/internal/barrier"
 )
 
 const (
-	// mostStill is how long a frozen tree waits for the others to freeze.
-	mostStill = 2 * time.Second
-	// mostShared is how long it waits in each Step, if it has files in common with them.
+	// mostStill is how long a frozen tree waits for the others to freeze, and again for their dumps.
+	mostStill = 5 * time.Second
+	// mostShared is how long it waits for their dumps and for their files, if it has files in common with them.
 	mostShared = 20 * time.Second
+	// mostUnready is how long a tree that still runs waits until all are about to freeze. Its workload is locked meanwhile.
+	mostUnready = 30 * time.Second
+	// The trees give up after mostAttempts to freeze together, or when failed attempts have paused them for mostLost.
+	mostAttempts = 7
+	mostLost     = 10 * time.Second
 	// If trees wait for each other longer than waitedLong, they make another round, up to mostLaps in all.
-	waitedLong = shortLap
-	shortLap   = 100 * time.Millisecond
+	waitedLong = 100 * time.Millisecond
 	mostLaps   = 3
 )
 
-// errNotStill breaks a barrier at which a tree is late, although none has failed.
-var errNotStill = errors.New("not all services stood still")
+// The points at which trees wait for each other in an attempt, and after the last one.
+const (
+	allPoised barrier.Point = "ready" // nothing is left to do before the freeze
+	allFrozen barrier.Point = "frozen"
+	allDumped barrier.Point = "dumped" // after this, no attempt is repeated
+	allCopied barrier.Point = "copied"
+	allStored barrier.Point = "stored"
+)
 
-// Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. It
-// breaks if a tree fails or is late; the others then continue separately, without a shared instant.
+// errOutOfStep breaks a barrier whose trees could not be frozen together, although each may get its point.
+var errOutOfStep = errors.New("the services could not be paused together")
+
+// Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. If a tree
+// is late, or cannot be dumped at that moment, all resume and try again.
+//
+// The barrier breaks if a tree's point fails for good, or after too many attempts. The others then complete their points
+// separately, and those do not count. They are stored all the same, because the next point has only the changes since.
 type Barrier struct {
-	parties int
-	broken  chan struct{} // closed when it breaks
+	parties map[string]*Party
 
-	mu     sync.Mutex
-	phases []*phase
-	cause  error // why it is broken
+	mu       sync.Mutex
+	cause    error         // why it is broken
+	culprit  *Party        // whose failure that is; nil if a tree was late
+	attempt  int           // the latest that a tree has begun, from 0 on
+	frozenAt time.Time     // when the first tree was frozen in it
+	resumed  bool          // a tree has not waited for all dumps, so the attempt cannot be repeated
+	lost     time.Duration // the pauses of all failed attempts
+	restEnds time.Time     // when the trees have run for as long as the last of those has paused them
 }
 
-// phase is a moment that all trees wait for.
-type phase struct {
-	came        int
-	first, last time.Time // when trees came to it
-	all         chan struct{}
+// NewBarrier returns a barrier for the trees of two or more workloads.
+func NewBarrier(names []string) *Barrier {
+	var ids []migration.ID
+	for _, name := range names {
+		ids = append(ids, migration.ID(name))
+	}
+	b := &Barrier{parties: map[string]*Party{}}
+	var sets barrier.Sets
+	for i, name := range names {
+		others := slices.Delete(slices.Clone(ids), i, i+1)
+		b.parties[name] = &Party{b: b, name: name, member: sets.Join(ids[i], others)}
+	}
+	return b
 }
 
-// NewBarrier returns a barrier for the given number of trees.
-func NewBarrier(parties int) *Barrier {
-	return &Barrier{parties: parties, broken: make(chan struct{})}
-}
-
-// Party is one tree at a Barrier. A tree that is protected alone has a nil Party, which never waits.
+// Party is one tree at a Barrier. A tree that is protected alone has a nil Party. It never waits, and has only the methods
+// Ready, Prepare, Rest, Failed, Fail, Whole and explain.
+//
+// An attempt consists of Poised, Frozen, Dumped and Copied. An error from these is an ErrMoment,
+// unless their context has ended. Once the barrier is broken they return at once, without an error.
 type Party struct {
-	b    *Barrier
-	name string
-	came int // to how many phases
-	laps int
+	// SharesFiles says that the tree has files in common with others.
+	SharesFiles bool
+
+	b       *Barrier
+	name    string
+	member  *barrier.Member
+	laps    int // calls of Ready and Prepare
+	readyAt time.Time
+	settled bool // Prepare was called
+	attempt int
+
+	own, shared time.Time // when this tree, and the last of all, was frozen; shared is zero if the barrier broke
 }
 
 // Party returns a tree's part in the barrier.
-func (b *Barrier) Party(name string) *Party { return &Party{b: b, name: name} }
+func (b *Barrier) Party(name string) *Party { return b.parties[name] }
 
 // Ready waits until all trees are ready to freeze. If the first has waited too long, it returns true: all should make
 // another round and call Ready again.
@@ -63,72 +103,184 @@ func (p *Party) Ready(ctx context.Context) (again bool) {
 	if p == nil {
 		return false
 	}
-	s := p.arrive()
-	if !p.wait(ctx, s) {
+	arrivals := p.lap(ctx)
+	if len(arrivals) == 0 {
 		return false
 	}
-	p.laps++
-	return p.laps < mostLaps && s.last.Sub(s.first) > waitedLong
+	p.readyAt = arrivals[len(arrivals)-1]
+	return !p.settled && p.laps < mostLaps && p.readyAt.Sub(arrivals[0]) > waitedLong
 }
 
 // Prepare follows the last Ready. It calls f, and waits until all trees have. If that has taken long, it returns true: all
 // should make one more round and call Ready again.
 func (p *Party) Prepare(ctx context.Context, f func()) (again bool) {
 	begun := time.Now()
-	if f(); p == nil {
+	f()
+	if p == nil {
 		return time.Since(begun) > waitedLong
 	}
-	p.laps = mostLaps
-	ready := p.at(p.came)
-	s := p.arrive()
-	return p.wait(ctx, s) && s.last.Sub(ready.last) > waitedLong
+	p.settled = true
+	arrivals := p.lap(ctx)
+	return len(arrivals) > 0 && arrivals[len(arrivals)-1].Sub(p.readyAt) > waitedLong
 }
 
-// Still signals that the tree is frozen.
-func (p *Party) Still() {
-	if p != nil {
-		p.arrive()
-	}
+// lap waits for the other running trees, and returns when each has come, in order. It returns nil if not all will.
+func (p *Party) lap(ctx context.Context) []time.Time {
+	p.laps++
+	at := barrier.Point(fmt.Sprint("lap ", p.laps))
+	arrivals, _ := barrier.Pool(ctx, p.member, at, time.Now(), func(all []time.Time) []time.Time {
+		return slices.SortedFunc(slices.Values(all), time.Time.Compare)
+	})
+	return arrivals
 }
 
-// Instant waits until all trees are frozen, and returns when the last one froze. If the barrier breaks, it returns own.
-func (p *Party) Instant(ctx context.Context, own time.Time) time.Time {
-	return p.await(ctx, own, mostStill)
-}
-
-// Step signals that the frozen tree has reached its next step. With waits it returns when all have, or the barrier has
-// broken. Its result is like that of Instant.
-func (p *Party) Step(ctx context.Context, own time.Time, waits bool) time.Time {
-	if p.Still(); !waits {
-		return own
-	}
-	return p.await(ctx, own, mostShared)
-}
-
-// await waits until all trees are in the phase that p has entered last, and breaks the barrier after limit.
-func (p *Party) await(ctx context.Context, own time.Time, limit time.Duration) time.Time {
+// Rest precedes an attempt. After a failed one, it lets the tree run for as long as that has paused the trees.
+func (p *Party) Rest(ctx context.Context) {
 	if p == nil {
-		return own
+		return
 	}
-	s := p.at(p.came)
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if p.wait(limited, s) {
-		return s.last
-	}
-	if ctx.Err() == nil {
-		p.b.fail(errs.New(errs.Failed, "%w within %s", errNotStill, limit))
-	}
-	return own
+	p.b.mu.Lock()
+	until := p.b.restEnds
+	p.b.mu.Unlock()
+	wait.Sleep(ctx, time.Until(until))
 }
 
-// Whole signals that the tree's point is stored, and waits until all are. It fails if they do not share an instant.
+// Poised waits until all trees can be frozen at once, so that none pauses while another prepares its dump.
+func (p *Party) Poised(ctx context.Context) error {
+	_, err := p.meet(ctx, allPoised, mostUnready, time.Now())
+	return p.breakIfLate(err)
+}
+
+// Frozen says that the tree has stood still since at, and waits until all do.
+func (p *Party) Frozen(ctx context.Context, at time.Time) (err error) {
+	p.b.mu.Lock()
+	if p.b.attempt == p.attempt && p.b.frozenAt.IsZero() {
+		p.b.frozenAt = at
+	}
+	p.b.mu.Unlock()
+	p.own = at
+	p.shared, err = p.meet(ctx, allFrozen, mostStill, at)
+	return err
+}
+
+// Dumped says that the tree's dump has succeeded, and waits until all have: until then another may need a new attempt. It goes
+// on without a slow one, unless that one's dump may change its files.
+func (p *Party) Dumped(ctx context.Context) error {
+	if p.SharesFiles {
+		return p.awaitSharers(ctx, allDumped)
+	}
+	_, err := p.meet(ctx, allDumped, mostStill, time.Now())
+	if !errors.Is(err, errLate) {
+		return err
+	}
+	p.b.mu.Lock()
+	defer p.b.mu.Unlock()
+	if p.b.attempt > p.attempt {
+		return err
+	}
+	p.b.resumed = true
+	return nil
+}
+
+// Copied says that the tree's files are copied, and returns the instant of its point. With SharesFiles it waits until those
+// of all are, because the tree would change them.
+func (p *Party) Copied(ctx context.Context) (time.Time, error) {
+	var err error
+	if p.SharesFiles {
+		err = p.awaitSharers(ctx, allCopied)
+	} else {
+		p.member.Contribute(allCopied, time.Now())
+	}
+	if p.shared.IsZero() {
+		return p.own, err
+	}
+	return p.shared, err
+}
+
+// awaitSharers waits at a point for trees that have files in common with this one. If they do not come, its copy of those
+// files may differ from theirs, so its point must not pass for one of their instant.
+func (p *Party) awaitSharers(ctx context.Context, at barrier.Point) error {
+	last, err := p.meet(ctx, at, mostShared, time.Now())
+	if last.IsZero() {
+		p.shared = time.Time{}
+	}
+	return p.breakIfLate(err)
+}
+
+// errLate ends a tree's wait for the others.
+var errLate = errors.New("not all services were")
+
+// meet waits at a point for a limited time, and returns the latest time that a tree has brought. That is zero unless all
+// have come.
+func (p *Party) meet(ctx context.Context, at barrier.Point, limit time.Duration, own time.Time) (time.Time, error) {
+	limited, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w %s within %s", errLate, at, limit))
+	defer cancel()
+	last, err := barrier.Pool(limited, p.member, at, own, func(all []time.Time) time.Time { return slices.MaxFunc(all, time.Time.Compare) })
+	switch {
+	case errors.Is(err, barrier.ErrLeft):
+		return last, nil
+	case errors.Is(err, barrier.ErrAgain), errors.Is(err, errLate):
+		return last, errs.New(errs.Failed, "%w: %w", err, migration.ErrMoment)
+	}
+	return last, err
+}
+
+// breakIfLate is for waits so long that another attempt would not help.
+func (p *Party) breakIfLate(err error) error {
+	if !errors.Is(err, errLate) {
+		return err
+	}
+	p.b.breakFor(nil, fmt.Errorf("%w: %w", errOutOfStep, err))
+	return nil
+}
+
+// Failed ends the tree's attempt with an error. After an ErrMoment all trees begin another, if they have any left. Otherwise the
+// barrier breaks.
+func (p *Party) Failed(err error) {
+	switch {
+	case p == nil:
+	case !errors.Is(err, migration.ErrMoment):
+		p.Fail(err)
+	case p.b.repeats(p.attempt) && p.member.Again(allDumped):
+		p.attempt++
+	default:
+		p.b.breakFor(p, fmt.Errorf("%w: %s: %w", errOutOfStep, p.name, err))
+	}
+}
+
+// repeats reports whether a failed attempt is followed by another. The tree that fails first decides that for all.
+func (b *Barrier) repeats(failed int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if failed < b.attempt {
+		return true
+	}
+	var paused time.Duration
+	if !b.frozenAt.IsZero() {
+		paused = time.Since(b.frozenAt)
+	}
+	b.frozenAt = time.Time{}
+	b.lost += paused
+	b.restEnds = time.Now().Add(paused)
+	if b.resumed || b.attempt+1 == mostAttempts || b.lost >= mostLost {
+		return false
+	}
+	b.attempt++
+	return true
+}
+
+// Whole signals that the tree's point is stored, and waits until all are. It fails with errAlone if they do not share an
+// instant.
 func (p *Party) Whole(ctx context.Context) error {
-	if p == nil || p.wait(ctx, p.arrive()) {
+	if p == nil {
 		return nil
 	}
-	if err := ctx.Err(); err != nil {
-		return err
+	err := p.member.Wait(ctx, allStored)
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, barrier.ErrLeft) {
+		return errors.Join(errAlone, err)
 	}
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
@@ -138,62 +290,33 @@ func (p *Party) Whole(ctx context.Context) error {
 // Fail breaks the barrier because this tree's point has failed.
 func (p *Party) Fail(err error) {
 	if p != nil {
-		p.b.fail(errs.New(errs.KindOf(err), "%s, whose points are to be of the same instants: %w", p.name, err).WithNext("%s", errs.NextOf(err)))
+		p.b.breakFor(p, fmt.Errorf("%s: %w", p.name, err))
 	}
 }
 
-func (b *Barrier) fail(err error) {
+// explain returns why the tree's point has failed with err. If that has broken the barrier, it is what Whole tells the
+// others, so that all report one fault in the same words.
+func (p *Party) explain(err error) error {
+	if p == nil {
+		return err
+	}
+	p.b.mu.Lock()
+	defer p.b.mu.Unlock()
+	if p.b.culprit == p {
+		return p.b.cause
+	}
+	return err
+}
+
+func (b *Barrier) breakFor(culprit *Party, cause error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.cause == nil {
-		b.cause = err
-		close(b.broken)
+	if b.cause != nil {
+		return
 	}
-}
-
-// at returns the n-th phase, from 1 on.
-func (p *Party) at(n int) *phase {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	return p.b.phaseLocked(n)
-}
-
-func (b *Barrier) phaseLocked(n int) *phase {
-	for len(b.phases) < n {
-		b.phases = append(b.phases, &phase{all: make(chan struct{})})
-	}
-	return b.phases[n-1]
-}
-
-// arrive enters the next phase, which ends when all parties have. No phase ends once the barrier is broken.
-func (p *Party) arrive() *phase {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	p.came++
-	s := p.b.phaseLocked(p.came)
-	if p.b.cause != nil {
-		return s
-	}
-	if s.last = time.Now(); s.came == 0 {
-		s.first = s.last
-	}
-	if s.came++; s.came == p.b.parties {
-		close(s.all)
-	}
-	return s
-}
-
-// wait returns whether all have come to a phase.
-func (p *Party) wait(ctx context.Context, s *phase) bool {
-	select {
-	case <-s.all:
-	case <-p.b.broken:
-	case <-ctx.Done():
-	}
-	select {
-	case <-s.all: // that counts, whatever came after
-		return true
-	default:
-		return false
+	b.culprit = culprit
+	b.cause = fmt.Errorf("%w: %w", errAlone, cause)
+	for _, p := range b.parties {
+		p.member.Leave()
 	}
 }

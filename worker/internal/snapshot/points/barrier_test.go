@@ -8,51 +8,105 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"drover/internal/model/migration"
+	"drover/internal/wait"
 )
 
-// tree is one that comes to a barrier: it makes its rounds, is frozen, stands still, and its point is sent.
+// tree is one that comes to a barrier: it makes its rounds, is frozen and dumped, and its point is sent.
 type tree struct {
-	name    string
-	rounds  []time.Duration // the first one, then those that it makes when the others have taken long
-	freezes time.Duration
-	sends   time.Duration
-	fails   string // before it does this
+	name   string
+	rounds []time.Duration // the first one, then those that it makes when the others have taken long
+	shares bool
+	// These say how long a step takes in each attempt. Later attempts take no time.
+	prepares, freezes, dumps []time.Duration
+	unfit                    int // how many of its dumps fail for the moment
+	sends                    time.Duration
+	fails                    string // before it does this
 
+	attempts            int
 	instant, still, ran time.Time
+	longest, paused     time.Duration // of its pauses: the longest, and all
 	err                 error
 }
 
 var errCramp = errors.New("the tree has a cramp")
 
-func (r *tree) take(ctx context.Context, p *Party) {
-	sleep := func(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // in a bubble's time
-	for n := 0; ; n++ {
-		if n < len(r.rounds) {
-			sleep(r.rounds[n])
-		}
-		if !p.Ready(ctx) {
-			break
-		}
+func spend(steps []time.Duration, n int) {
+	if n < len(steps) {
+		wait.For(steps[n])
 	}
-	if sleep(r.freezes); r.fails == "freeze" {
-		p.Fail(errCramp)
+}
+
+func (r *tree) take(ctx context.Context, p *Party) {
+	spend(r.rounds, 0)
+	for n := 1; p.Ready(ctx); n++ {
+		spend(r.rounds, n)
+	}
+	if r.instant, r.err = r.freeze(ctx, p); r.err != nil {
 		return
 	}
-	r.still = time.Now()
-	p.Still()
-	r.instant = p.Instant(ctx, r.still)
-	r.ran = time.Now()
-	if sleep(r.sends); r.fails == "send" {
+	wait.For(r.sends)
+	if r.fails == "send" {
 		p.Fail(errCramp)
 		return
 	}
 	r.err = p.Whole(ctx)
 }
 
+// freeze repeats its attempts as a Taker does.
+func (r *tree) freeze(ctx context.Context, p *Party) (time.Time, error) {
+	for {
+		p.Rest(ctx)
+		r.still = time.Time{}
+		instant, err := r.attempt(ctx, p)
+		r.attempts++
+		r.ran = time.Now()
+		if !r.still.IsZero() {
+			r.longest = max(r.longest, r.ran.Sub(r.still))
+			r.paused += r.ran.Sub(r.still)
+		}
+		if err != nil {
+			p.Failed(err)
+		}
+		if !errors.Is(err, migration.ErrMoment) || r.attempts > mostAttempts {
+			return instant, err
+		}
+	}
+}
+
+func (r *tree) attempt(ctx context.Context, p *Party) (none time.Time, _ error) {
+	spend(r.prepares, r.attempts)
+	p.SharesFiles = r.shares
+	if err := p.Poised(ctx); err != nil {
+		return none, err
+	}
+	spend(r.freezes, r.attempts)
+	if r.fails == "freeze" {
+		return none, errCramp
+	}
+	r.still = time.Now()
+	if err := p.Frozen(ctx, r.still); err != nil {
+		return none, err
+	}
+	spend(r.dumps, r.attempts)
+	if r.attempts < r.unfit {
+		return none, errors.Join(errCramp, migration.ErrMoment)
+	}
+	if err := p.Dumped(ctx); err != nil {
+		return none, err
+	}
+	return p.Copied(ctx)
+}
+
 // meet has trees come to one barrier.
 func meet(t *testing.T, all ...*tree) {
 	t.Helper()
-	b := NewBarrier(len(all))
+	var names []string
+	for _, r := range all {
+		names = append(names, r.name)
+	}
+	b := NewBarrier(names)
 	var work sync.WaitGroup
 	for _, r := range all {
 		work.Go(func() { r.take(t.Context(), b.Party(r.name)) })
@@ -60,59 +114,87 @@ func meet(t *testing.T, all ...*tree) {
 	work.Wait()
 }
 
-func (r *tree) paused() time.Duration { return r.ran.Sub(r.still) }
+func each(d ...time.Duration) []time.Duration { return d }
 
 func TestTreesStandStillAtOneInstant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		web := &tree{name: "web", rounds: []time.Duration{20 * time.Millisecond}, freezes: 10 * time.Millisecond, sends: time.Second}
-		db := &tree{name: "db", rounds: []time.Duration{time.Minute}, freezes: 90 * time.Millisecond, sends: time.Hour}
-		cache := &tree{name: "cache", rounds: []time.Duration{time.Second, 40 * time.Millisecond}, freezes: 30 * time.Millisecond}
-		meet(t, web, db, cache)
-		for _, r := range []*tree{web, db, cache} {
-			if r.err != nil || !r.instant.Equal(db.still) || r.ran.Before(db.still) {
-				t.Errorf("%s has a point of %s and ran on at %s; db, the last, stood still at %s: %v", r.name, r.instant, r.ran, db.still, r.err)
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		web, db  tree
+		attempts int
+		longest  time.Duration // of web's pauses
+	}{
+		"after rounds of different lengths": {tree{rounds: each(20*ms, 40*ms), freezes: each(10 * ms)}, tree{rounds: each(time.Minute), freezes: each(90 * ms)}, 1, 80 * ms},
+		"if one is slow to prepare":         {tree{}, tree{prepares: each(20 * time.Second)}, 1, 0},
+		"if one is late once":               {tree{}, tree{freezes: each(8 * time.Second)}, 2, mostStill},
+		"if dumps fail for the moment":      {tree{unfit: 1}, tree{unfit: 3, dumps: each(ms, ms, ms)}, 4, ms},
+		"if one is slow to dump":            {tree{}, tree{dumps: each(time.Minute)}, 1, mostStill},
+		"with files in common":              {tree{shares: true}, tree{shares: true, unfit: 1, dumps: each(ms, 9*time.Second)}, 2, 9 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			web, db, cache := &c.web, &c.db, &tree{name: "cache", sends: time.Hour}
+			web.name, db.name = "web", "db"
+			meet(t, web, db, cache)
+			for _, r := range []*tree{web, db, cache} {
+				if r.err != nil || !r.instant.Equal(db.still) || r.still.After(db.still) || r.ran.Before(db.still) || r.attempts != c.attempts {
+					t.Errorf("%s: %s has a point of %s after %d attempts, and stood still from %s to %s; db, the last, at %s: %v", name, r.name,
+						r.instant, r.attempts, r.still, r.ran, db.still, r.err)
+				}
 			}
-			if r.paused() > 80*time.Millisecond {
-				t.Errorf("%s stood still for %s", r.name, r.paused())
+			if web.longest != c.longest {
+				t.Errorf("%s: web stood still for %s, want %s", name, web.longest, c.longest)
 			}
-		}
-	})
+		})
+	}
 }
 
 func TestATreeThatFailsLetsTheOthersGoOn(t *testing.T) {
-	for _, when := range []string{"freeze", "send"} {
+	for name, db := range map[string]tree{"freeze": {fails: "freeze"}, "send": {fails: "send"}, "dump, each time": {unfit: 99}} {
 		synctest.Test(t, func(t *testing.T) {
-			web, cache := &tree{name: "web"}, &tree{name: "cache", freezes: 20 * time.Millisecond}
-			db := &tree{name: "db", freezes: 50 * time.Millisecond, fails: when}
-			meet(t, web, db, cache)
+			web, cache := &tree{name: "web"}, &tree{name: "cache", freezes: each(20 * time.Millisecond)}
+			db.name, db.freezes = "db", each(50*time.Millisecond)
+			meet(t, web, &db, cache)
 			for _, r := range []*tree{web, cache} {
-				if !errors.Is(r.err, errCramp) || !strings.Contains(r.err.Error(), "db") {
-					t.Errorf("db fails before its %s, and %s hears %v", when, r.name, r.err)
+				if !errors.Is(r.err, errCramp) || !strings.Contains(r.err.Error(), "db") || r.instant.IsZero() {
+					t.Errorf("db fails to %s, and %s has a point of %s: %v", name, r.name, r.instant, r.err)
 				}
-				if r.paused() > 50*time.Millisecond {
-					t.Errorf("db fails before its %s, and %s stood still for %s", when, r.name, r.paused())
+				if r.paused > 50*time.Millisecond {
+					t.Errorf("db fails to %s, and %s stood still for %s", name, r.name, r.paused)
 				}
 			}
 		})
 	}
 }
 
-func TestNoTreeStandsStillForLongForALateOne(t *testing.T) {
+func TestTreesGiveUpOnOneThatIsAlwaysLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		web, db := &tree{name: "web"}, &tree{name: "db", freezes: time.Minute}
+		late := mostStill + time.Second
+		web, db := &tree{name: "web"}, &tree{name: "db", freezes: each(late, late, late, late)}
 		meet(t, web, db)
-		if web.err == nil || db.err == nil || web.paused() != mostStill || db.paused() != 0 {
-			t.Errorf("web stood still for %s (%v), db for %s (%v)", web.paused(), web.err, db.paused(), db.err)
+		if !errors.Is(web.err, errOutOfStep) || !errors.Is(db.err, errOutOfStep) || web.instant.Equal(db.instant) {
+			t.Errorf("web has a point of %s (%v), db of %s (%v)", web.instant, web.err, db.instant, db.err)
+		}
+		if web.longest != mostStill || web.paused != mostLost {
+			t.Errorf("web stood still for %s, and for %s in all", web.longest, web.paused)
+		}
+	})
+}
+
+func TestCopiesOfCommonFilesThatMayDifferAreOfDifferentInstants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		web := &tree{name: "web", shares: true}
+		app := &tree{name: "app", shares: true, freezes: each(time.Millisecond), dumps: each(time.Minute)}
+		meet(t, web, app)
+		if web.err == nil || web.instant.Equal(app.instant) || web.longest > mostStill+mostShared {
+			t.Errorf("web stood still for %s and has a point of %s (%v), app of %s", web.longest, web.instant, web.err, app.instant)
 		}
 	})
 }
 
 func TestWhoSharesItsInstantsWithNobodyNeverWaits(t *testing.T) {
 	var alone *Party
-	own := time.Now()
-	alone.Still()
-	if alone.Ready(t.Context()) || !alone.Instant(t.Context(), own).Equal(own) || alone.Whole(t.Context()) != nil {
+	alone.Rest(t.Context())
+	if alone.Ready(t.Context()) || alone.Whole(t.Context()) != nil {
 		t.Error("it waits")
 	}
-	alone.Fail(errCramp)
+	alone.Failed(errCramp)
 }

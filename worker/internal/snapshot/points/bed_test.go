@@ -39,8 +39,13 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 	*m.n++
 	for with.Ready(ctx) {
 	}
-	with.Still()
-	now := with.Instant(ctx, time.Now())
+	now := time.Now()
+	if with != nil {
+		var err error
+		if now, err = (&tree{}).freeze(ctx, with); err != nil {
+			return Taken{}, err
+		}
+	}
 	word := []byte(fmt.Sprint("point ", *m.n))
 	page := make([]byte, 3*image.PageSize)
 	copy(page[image.PageSize:], word)

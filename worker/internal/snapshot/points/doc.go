@@ -32,9 +32,10 @@
 //
 // # Consistent sets
 //
-// Points of several workloads can share an instant (together.go): no tree resumes until all have paused ([Barrier]).
-// The previous point is kept until the source reports all members complete, so a common instant always exists. An
-// unconfirmed point is marked apart, and is used only if the other members have theirs.
+// Points of several workloads can share an instant (together.go): no tree resumes until all have paused, and if one
+// cannot be dumped at that moment, all try again ([Barrier]). The previous point is kept until the source reports all
+// members complete, so a common instant always exists. An unconfirmed point is marked apart, and is used only if the
+// other members have theirs.
 //
 // Members with a volume in common read its last changes when all are frozen and dumped, and resume when all have. So
 // their copies are equal, and a recovery takes the outermost.

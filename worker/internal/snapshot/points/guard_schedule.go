@@ -73,7 +73,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = wallclock.Later(begun.Add(w.retry), time.Now().Add(time.Second))
-	case errors.Is(err, errNotStill): // the point does not count, and no other member asks for a retry
+	case errors.Is(err, errOutOfStep): // the point does not count, and no other member asks for a retry
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = wallclock.Earlier(next, time.Now().Add(w.retry))
 	default:
@@ -110,7 +110,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		if w.said.Late == "" {
 			g.cfg.Log.Warn("no restore point could be taken; it is tried again", "workload", w.name, "error", err)
 		}
-		w.said.Late = err.Error()
+		w.said.Late = with.explain(err).Error()
 	}
 	return next
 }

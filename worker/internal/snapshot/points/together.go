@@ -17,7 +17,7 @@ var (
 	errMoved       = errors.New("the service is being moved")
 	errUnprotected = errors.New("no more points of it are taken")
 	// errAlone says that the workloads that should share the instant of a point do not.
-	errAlone = errors.New("the point is not of one instant with the others'")
+	errAlone = errors.New("not all services have a point of that instant")
 )
 
 // retryForOthers is how long a workload waits before it checks again for the others that must be in the same restore
@@ -53,7 +53,11 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 			return time.Now().Add(retryForOthers)
 		}
 	}
-	b := NewBarrier(len(all))
+	var members []string
+	for _, one := range all {
+		members = append(members, one.name)
+	}
+	b := NewBarrier(members)
 	var points sync.WaitGroup
 	again := make([]time.Time, len(all))
 	for i, one := range all {
@@ -100,10 +104,7 @@ func share(ctx context.Context, all []*sending, with *Party) error {
 			_ = say(s.conn, verdict{Shared: err == nil}) // a host that misses it keeps the previous point too
 		}
 	}
-	if err != nil {
-		return errors.Join(errAlone, err)
-	}
-	return nil
+	return err
 }
 
 // whyNone says for others why there is no point of w.

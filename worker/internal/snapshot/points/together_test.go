@@ -51,9 +51,9 @@ type failing struct {
 }
 
 func (f failing) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
-	if *f.fail = f.next(); errors.Is(*f.fail, errNotStill) { // it is only late
+	if *f.fail = f.next(); errors.Is(*f.fail, errOutOfStep) { // it is only late
 		*f.fail = nil
-		with.b.fail(errNotStill)
+		with.b.breakFor(nil, errOutOfStep)
 	}
 	return f.model.Take(ctx, out, with)
 }
@@ -143,8 +143,9 @@ func TestAPointThatOneOfAGroupMissesReplacesNone(t *testing.T) {
 		g.mu.Lock()
 		g.fails["db"] = errCramp
 		g.mu.Unlock()
-		g.until("web says why", func() bool {
-			return strings.Contains(g.guard.Status("web").Late, "db") && strings.Contains(g.guard.Status("web").Late, "cramp")
+		g.until("web says why, as db does", func() bool {
+			why := g.guard.Status("web").Late
+			return strings.Contains(why, "db") && strings.Contains(why, "cramp") && why == g.guard.Status("db").Late
 		})
 		if now := g.common(); now.Before(before) {
 			t.Fatalf("they shared the instant %s, and now %s", before, now)
@@ -179,7 +180,7 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 
 func TestAGroupWithALateMemberDoesNotWaitForItsNextTurn(t *testing.T) {
 	g := newGroup(newBed(t, "beta", "gamma"), hostsOf)
-	g.every, g.fails["web"] = time.Hour, errNotStill
+	g.every, g.fails["web"] = time.Hour, errOutOfStep
 	g.protect("db", "web")
 	g.shared("db", "web")
 }

@@ -90,6 +90,9 @@ func cutConnections(images string, p Policy) error {
 	if err == nil && p.Options.InSet {
 		all, err = cutPairs(images, all, p)
 	}
+	if slices.ContainsFunc(all, func(e image.End) bool { return e.Waiting && !p.cuts(e) }) {
+		return errs.New(errs.Failed, "another program has not accepted its unix connection yet: %w", engine.ErrMoment).WithNext("try again")
+	}
 	if all = slices.DeleteFunc(all, func(e image.End) bool { return !p.cuts(e) }); err != nil || len(all) == 0 {
 		return err
 	}
@@ -123,7 +126,7 @@ func cutPairs(images string, all []image.End, p Policy) (others []image.End, err
 		switch {
 		case e.Transport == image.UnixStream && inSet[e.Inode]:
 			paired = append(paired, e)
-		case e.Transport == image.UnixStream && !p.isLogSocket(e) && (e.Path == "" || !p.cuts(e)):
+		case e.Transport == image.UnixStream && !e.Waiting && !p.isLogSocket(e) && (e.Path == "" || !p.cuts(e)):
 			return nil, fmt.Errorf("the other end of its unix socket at %q is outside its set: %w", e.Path, engine.ErrUnsupported)
 		default:
 			others = append(others, e)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"drover/engine"
@@ -108,8 +109,8 @@ func (t *Taker) Close() {
 	t.capturer.copied.Delete(t.e.Name)
 }
 
-// Take implements points.Taker. with freezes the members of a set at one instant. If this tree's freeze has to be
-// repeated, the others do not wait, and its point is of a later instant.
+// Take implements points.Taker. with freezes the members of a set at one instant. If one tree's freeze has to be
+// repeated, those of all are.
 func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
 	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
 		return taken, err
@@ -120,7 +121,11 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 		return taken, cmp.Or(err, own.err)
 	}
 	var m snapshot.Manifest
-	err = t.Retry(ctx, func() (err error) { taken, err = t.Freeze(ctx, with, &m); return err })
+	err = t.Retry(ctx, func() (err error) {
+		with.Rest(ctx)
+		taken, err = t.Freeze(ctx, with, &m)
+		return err
+	})
 	if own.end(); err == nil {
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
@@ -142,6 +147,12 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 		return taken, err
 	}
 	defer unlock()
+	tellOthers := sync.OnceFunc(func() { with.Failed(err) })
+	defer func() {
+		if err != nil {
+			tellOthers()
+		}
+	}()
 	r, err := t.same(ctx)
 	if err != nil {
 		return taken, err
@@ -156,7 +167,6 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 		options, err = t.capturer.Dumper.Options(ctx, r)
 	}
 	if err != nil {
-		with.Fail(err)
 		return taken, err
 	}
 	defer t.capturer.Execs.Pause(ctx, e.Name)()
@@ -175,7 +185,7 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 		err = t.capturer.Here.Keeper(e.Name).Forget(ctx)
 	}
 	if err != nil {
-		with.Fail(err) // other trees may be paused, waiting for this one
+		tellOthers() // they may be paused, and must not wait until this tree has resumed
 		return taken, errors.Join(err, t.capturer.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {}))
 	}
 	taken.Pause = stats.Frozen

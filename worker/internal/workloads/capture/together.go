@@ -29,20 +29,16 @@ func (t *Taker) sharers() (pids []int) {
 func (t *Taker) dumpWith(
 	ctx context.Context, with *points.Party, r records.Record, dir *snapshot.Dir, options engine.Options, taken *points.Taken,
 ) (engine.Hold, snapshot.Manifest, error) {
-	shares := with != nil && len(t.sharers()) > 0
-	if t.Dumped = nil; shares {
-		t.Dumped = func() { with.Step(ctx, taken.Time, true) }
+	t.With = with
+	if with != nil {
+		with.SharesFiles = len(t.sharers()) > 0
+		options.ResetConnections = true // the point has the members' unix connections as closed ones
 	}
-	options.ResetConnections = options.ResetConnections || with != nil // the point has the members' unix connections as closed ones
-	hold, m, err := t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = with.Step(ctx, at, shares) })
+	hold, m, err := t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at })
 	if err != nil || with == nil {
 		return hold, m, err
 	}
-	if !shares {
-		taken.Time = with.Instant(ctx, taken.Time)
-		with.Step(ctx, taken.Time, false) // dumped
-	}
-	with.Step(ctx, taken.Time, shares) // its files are copied
+	taken.Time, err = with.Copied(ctx)
 	m.Instant = taken.Time.UTC()
-	return hold, m, nil
+	return hold, m, err
 }
