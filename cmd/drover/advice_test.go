@@ -53,6 +53,8 @@ func withTypist(t *testing.T, cluster func(*fake) api.Coordinator, f func(typist
 		"--key": filepath.Join(dir, "key.pub"), "--env-file": filepath.Join(dir, "env"), "--rootfs": "/srv/root", "--remove-volume": "/srv/web",
 		"--host": "alpha", "--off": "alpha", "--to": "beta", "--vouch": "beta", "resolve --off": "beta",
 		"cluster recovery-key": filepath.Join(dir, "recovery.key"), "resolve --" + filled: "--" + string(api.TargetIsDead),
+		"adopt " + filled + "=ADDRESS/PREFIX": "nginx=10.0.0.50/24",
+
 		"list points --from": "s3://backups", "--offsite-every": "10m", "--offsite": "s3://backups",
 		"apply": filepath.Join(dir, "plan.yaml"), "config sample": "worker", "plan limit": "20", filled + "=VALUE": "rack=a1",
 	}

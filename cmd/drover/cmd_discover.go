@@ -25,7 +25,7 @@ The doctor looks at each service without adopting or pausing it. MOVES says how 
   no       no host would take it
   unknown  the doctor could not look, or has not finished
 
-NAME is what drover adopt --all would call it, and WITH has those that must stay on one host with it. The doctor's objections and warnings follow the table. See docs/services.md.`,
+NAME is what drover adopt --all would call it, and the services of one SET must stay on one host. The first obstacle of each service follows the table. --verbose prints all objections and warnings, each with its fix. See docs/services.md.`,
 	example: `drover discover
 drover discover alpha --own`,
 	exits: exits{
@@ -49,7 +49,7 @@ func (a *app) cmdDiscover() *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(all, func(u api.Unmanaged) bool { return slices.ContainsFunc(u.Services, api.Service.Adoptable) }) {
-			a.Say("\nnothing was changed; drover adopt --all adopts those that have a name")
+			a.Say("nothing was changed; drover adopt --all adopts those that have a name")
 		}
 		return allKnown(all)
 	}))

@@ -5,7 +5,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"drover/coordinator/api"
@@ -13,12 +12,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-type (
-	// Discovered is the services of hosts that are not workloads.
-	Discovered []api.Unmanaged
-	// UnmanagedRules is the cluster's rules for them.
-	UnmanagedRules api.UnmanagedRules
-)
+// UnmanagedRules is the cluster's rules for services that are not workloads.
+type UnmanagedRules api.UnmanagedRules
 
 // HostAndServices is a host in full, with what runs there besides its workloads.
 type HostAndServices struct {
@@ -40,61 +35,11 @@ func (v HostAndServices) WriteText(w io.Writer) {
 	}
 }
 
-// WriteText implements View.
-func (v Discovered) WriteText(w io.Writer) {
-	var rows [][]string
-	var empty []string
-	for _, u := range v {
-		if u.Unknown == "" && len(u.Services) == 0 {
-			empty = append(empty, u.Host)
-		}
-		for _, s := range u.Services {
-			rows = append(rows, []string{
-				u.Host, s.Name, strconv.Itoa(s.Pid), OrDash(some(s.Ports, 4)), OrDash(string(s.Moves)), adoptedAs(s), OrDash(strings.Join(s.With, ",")),
-			})
-		}
-	}
-	if len(rows) > 0 {
-		Table(w, "HOST UNMANAGED PID PORTS MOVES NAME WITH", rows)
-	}
-	for _, u := range v {
-		for _, s := range u.Services {
-			if len(s.Why) > 0 {
-				fmt.Fprintf(w, "\n%s on %s\n", s.Name, u.Host)
-				Objections(w, s.Why)
-			}
-		}
-	}
-	if len(rows) > 0 && (len(empty) > 0 || slices.ContainsFunc(v, func(u api.Unmanaged) bool { return u.Unknown != "" })) {
-		fmt.Fprintln(w)
-	}
-	if len(empty) > 0 {
-		fmt.Fprintf(w, "no unmanaged service runs on %s\n", some(empty, 20))
-	}
-	for _, u := range v {
-		if u.Unknown != "" {
-			fmt.Fprintln(w, OneLine(u.Reason().Text))
-		}
-	}
-}
-
 // Objections writes the doctor's findings, indented, each with its advice.
 func Objections(w io.Writer, all []workerapi.Finding) {
 	for _, f := range all {
 		IndentedReason(w, "  ", reason.Reason{Text: fmt.Sprintf("%s, %s on %s: %s", f.Shown(), f.Check, f.Host, f.Detail), Command: f.Mend})
 	}
-}
-
-func adoptedAs(s api.Service) string {
-	switch {
-	case s.Own:
-		return "(the host's)"
-	case s.Kept:
-		return "(kept)"
-	case s.Spec == nil:
-		return "-"
-	}
-	return s.Spec.Name
 }
 
 // some joins the first few of a list.
