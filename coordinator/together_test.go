@@ -98,6 +98,37 @@ func TestAGroupGoesBackToOneInstant(t *testing.T) {
 	})
 }
 
+func TestASetWithoutAHostForItsPointsIsOneFault(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta := c.addHost("beta")
+		c.run("redis", "alpha")
+		c.run("db", "alpha")
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"redis", "db"}, Set: map[string]string{api.SetLabel: "site"}}))(t)
+		p := everyMinute()
+		p.With = []string{"db"}
+		c.protect(p)
+		c.waitFor("both have points", func() bool { return must(c.any().Workload(t.Context(), "db"))(t).Newest != nil })
+		c.burns(beta)
+		var found api.Check
+		c.waitFor("both lack a host", func() bool {
+			for _, found = range must(c.any().Health(t.Context()))(t).Checks {
+				if found.Code == reason.NoHostForPoints && found.Count == 2 {
+					return true
+				}
+			}
+			return false
+		})
+		if faults := found.Faults(); len(faults) != 1 || faults[0].About().String() != "set/site" {
+			t.Errorf("health lists %+v", faults)
+		}
+		causes := must(c.any().Explain(t.Context(), "site"))(t).Causes
+		if causes = slices.DeleteFunc(causes, func(c api.Cause) bool { return c.Code != reason.NoHostForPoints }); len(causes) != 1 {
+			t.Errorf("the causes are %+v", causes)
+		}
+	})
+}
+
 func TestNoMemberOfASetIsRecoveredWhileOneHasNoPoint(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, beta := c.addHost("alpha"), c.addHost("beta")

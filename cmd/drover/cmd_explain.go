@@ -16,7 +16,7 @@ import (
 )
 
 var pageExplain = page{
-	use:   "explain SERVICE|HOST|MOVE|PLAN|MAINTENANCE|GROUP|CODE",
+	use:   "explain SERVICE|SET|HOST|MOVE|PLAN|MAINTENANCE|GROUP|CODE",
 	short: "say why something waits, is slow or has failed, and what to do",
 	long: `Prints the state of one thing, each cause, and the next command. It follows causes: a maintenance to its plan,
 a plan to its moves, a service to the plan that has yet to move it. It asks no host, so a dead one does not

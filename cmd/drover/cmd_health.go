@@ -24,7 +24,7 @@ var (
 		short: "list what is wrong now",
 		long: `Lists the cluster's problems by reason code, the worst first, each with its next command. An error means that
 a service is down or may be, or that the cluster cannot decide. Any other problem is a warning. What somebody has
-chosen, such as a cordon, is no problem. It also answers while no coordinator leads.`,
+chosen, such as a cordon, is no problem. A fault that the members of a set share is listed once. It also answers while no coordinator leads.`,
 		example: `drover health
 drover health --all`,
 		exits: exits{errs.Failed: "there is a warning or an error that is not muted"},
@@ -120,12 +120,13 @@ func (v healthView) WriteText(w io.Writer) {
 			fmt.Fprintf(w, ", muted by %s until %s", c.Muted.By, render.DayAndZone(c.Muted.Until))
 		}
 		fmt.Fprintln(w)
-		for i, p := range c.Problems {
+		for i, p := range c.Faults() {
 			if i == most && !v.all {
-				fmt.Fprintf(w, "  and %d more: drover health --all\n", c.Count-most)
+				fmt.Fprintf(w, "  and %d more: drover health --all\n", c.FaultCount()-most)
 				break
 			}
-			fmt.Fprintf(w, "  %s/%s\n", render.KindWord(p.Kind), p.Name)
+			about := p.About()
+			fmt.Fprintf(w, "  %s/%s\n", render.KindWord(about.Kind), about.Name)
 			render.IndentedReason(w, "    ", p.Reason)
 		}
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
@@ -37,7 +38,7 @@ const (
 	KindPlan        Kind = "plan"
 	KindMaintenance Kind = "maintenance"
 	KindGroup       Kind = "group"
-	KindSet         Kind = "set" // only in overviews and operations
+	KindSet         Kind = "set" // only in overviews, operations and explanations
 )
 
 // Word returns what texts for people call the kind.
@@ -105,14 +106,35 @@ type Check struct {
 	Severity Severity  `json:"severity"` // the worst of its problems
 	Count    int       `json:"count"`    // of its problems; an overview may list fewer
 	Muted    *Mute     `json:"muted,omitempty"`
-	Problems []Problem `json:"problems"`
+	Problems []Problem `json:"problems"`           // those with Repeats come last
+	Repeated int       `json:"repeated,omitempty"` // how many of Count have Repeats
 }
+
+// Faults returns the problems without those that only repeat another. People are shown these.
+func (c Check) Faults() []Problem {
+	return slices.DeleteFunc(slices.Clone(c.Problems), func(p Problem) bool { return p.Repeats })
+}
+
+// FaultCount is Count without the problems that only repeat another.
+func (c Check) FaultCount() int { return c.Count - c.Repeated }
 
 // Problem is a reason that needs a person's attention, with its subject.
 type Problem struct {
 	Subject
 	Severity Severity `json:"severity"`
 	reason.Reason
+	// Set is set if several members of that set have this fault. Each has it as a problem. One of these names the other
+	// members and has the advice for all, and the others have Repeats.
+	Set     string `json:"set,omitempty"`
+	Repeats bool   `json:"repeats,omitempty"`
+}
+
+// About returns what people are told that the problem is about: the set, if several services share it.
+func (p Problem) About() Subject {
+	if p.Set != "" && p.Kind == KindWorkload {
+		return Subject{Kind: KindSet, Name: p.Set}
+	}
+	return p.Subject
 }
 
 // Mute says who has muted a code, and until when.

@@ -17,8 +17,11 @@ func Health(all []api.Problem, mutes map[string]record.Mute, now time.Time) api.
 	}
 	h := api.Health{Status: api.HealthOK, Checks: []api.Check{}}
 	for code, some := range byCode {
-		slices.SortStableFunc(some, func(a, b api.Problem) int { return b.Severity.Rank() - a.Severity.Rank() })
+		slices.SortStableFunc(some, func(a, b api.Problem) int {
+			return cmp.Or(trueFirst(!a.Repeats, !b.Repeats), b.Severity.Rank()-a.Severity.Rank())
+		})
 		check := api.Check{Code: code, Severity: some[0].Severity, Count: len(some), Problems: some}
+		check.Repeated = check.Count - len(check.Faults())
 		if m, ok := mutes[code]; ok && m.Holds(Extent(some, code), now) {
 			check.Muted = &m.Mute
 		} else if check.Severity.Rank() > h.Status.Rank() {

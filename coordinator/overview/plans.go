@@ -94,18 +94,18 @@ func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Ti
 
 // planProblems returns a warning for each workload that a plan cannot move.
 func planProblems(s Source, p api.Plan) []api.Problem {
-	var reasons []reason.Reason
+	var all []api.Problem
+	var about []string
 	for i := range p.Items {
 		item := &p.Items[i]
 		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK && item.Reasons[0].Code != reason.StaysWithOthers &&
-			Outstanding(s.Record, &p, item, s.Now) {
-			reasons = append(reasons, withRetry(itemReason(item), s.Record, &p, item))
+			!ofHost(item.Reasons[0]) && Outstanding(s.Record, &p, item, s.Now) {
+			why := withRetry(itemReason(item), s.Record, &p, item)
+			all = append(all, api.Problem{Subject: api.Subject{Kind: api.KindPlan, Name: p.Spec.Name}, Severity: api.HealthWarning, Reason: why})
+			about = append(about, item.Workload)
 		}
 	}
-	all := problems(api.KindPlan, p.Spec.Name, slices.DeleteFunc(reasons, ofHost), s.Now)
-	for i := range all {
-		all[i].Severity = api.HealthWarning
-	}
+	joinFaults(s.Record, all, func(i int) string { return about[i] })
 	return all
 }
 

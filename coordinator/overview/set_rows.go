@@ -112,7 +112,10 @@ func isAbout(s api.Subject, name, set string) bool {
 func (f *Fleet) details(about api.Subject) *api.Details {
 	d := &api.Details{}
 	add := func(p api.Problem) {
-		if !slices.ContainsFunc(d.Problems, func(o api.Problem) bool { return o.Code == p.Code && o.Text == p.Text }) {
+		isListed := slices.ContainsFunc(d.Problems, func(o api.Problem) bool {
+			return o.Code == p.Code && (o.Text == p.Text || o.Set != "" && o.Subject == p.Subject)
+		})
+		if !isListed {
 			d.Problems = append(d.Problems, p)
 		}
 	}
@@ -134,6 +137,9 @@ func (f *Fleet) details(about api.Subject) *api.Details {
 				d.Warnings = append(d.Warnings, one)
 			}
 		}
+	}
+	if len(d.Members) > 1 {
+		d.Problems = api.Check{Problems: d.Problems}.Faults()
 	}
 	slices.SortStableFunc(d.Problems, func(a, b api.Problem) int { return b.Severity.Rank() - a.Severity.Rank() })
 	return d

@@ -113,7 +113,8 @@ func (d *detector) next(s views.Snapshot, now time.Time) (events []Event) {
 	for _, c := range s.Health.Checks {
 		for _, p := range c.Problems {
 			key := c.Code + " " + p.Subject.String()
-			if present[key] = true; c.Muted == nil {
+			present[key] = true
+			if c.Muted == nil && !p.Repeats {
 				events = append(events, d.raise(key, p, now)...)
 			}
 		}

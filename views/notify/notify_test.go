@@ -66,6 +66,21 @@ func TestAProblemIsRaisedOnceAndResolvedOnlyWhenThatIsKnown(t *testing.T) {
 	expect(t, d.next(s, now.Add(2*time.Hour)), "problem.resolved paris")
 }
 
+func TestAFaultOfASetIsOneEvent(t *testing.T) {
+	var d detector
+	s, now := snapshot(t), time.Now()
+	late := s.Health.Checks[1]
+	other := late.Problems[0]
+	other.Name, other.Repeats = "php", true
+	late.Problems = append(late.Problems, other)
+	s.Health.Checks = []api.Check{late}
+	expect(t, d.next(s, now), "problem.raised postgres-10")
+
+	other.Repeats = false
+	s.Health.Checks[0].Problems = []api.Problem{other}
+	expect(t, d.next(s, now), "problem.raised php", "problem.resolved postgres-10")
+}
+
 func TestEndingsAreReportedOnceInTheirOrder(t *testing.T) {
 	var d detector
 	s, now := snapshot(t), time.Now()

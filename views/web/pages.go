@@ -327,7 +327,7 @@ func (p *page) Running() int {
 func (p *page) Problems() (n int) {
 	for _, c := range p.Health.Checks {
 		if c.Muted == nil {
-			n += c.Count
+			n += c.FaultCount()
 		}
 	}
 	return n

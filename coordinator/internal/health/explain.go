@@ -24,7 +24,7 @@ const causesOfACode = 5
 
 // Explain collects the reasons of one subject, and of the subjects that it waits for. It queries no host.
 func (hl *Health) Explain(ctx context.Context, name string) (_ api.Explanation, err error) {
-	e := explainer{Health: hl, now: time.Now(), listed: map[string]int{}}
+	e := explainer{Health: hl, now: time.Now(), said: map[string][]api.Subject{}}
 	hl.node.Read(func(s *record.State) { e.out.Subject, err = findSubject(s, name) })
 	if err != nil {
 		return api.Explanation{}, err
@@ -33,8 +33,18 @@ func (hl *Health) Explain(ctx context.Context, name string) (_ api.Explanation, 
 	e.out.State, err = map[api.Kind]func(context.Context, string) (string, error){
 		api.KindWorkload: e.workload, api.KindHost: e.host, api.KindMigration: e.migration, api.KindPlan: e.plan,
 		api.KindMaintenance: e.maintenance, api.KindGroup: e.group, api.KindCoordinator: e.coordinator,
-		api.KindCluster: e.cluster,
+		api.KindCluster: e.cluster, api.KindSet: e.set,
 	}[e.out.Kind](ctx, e.out.Name)
+	hl.node.Read(func(s *record.State) { e.causes = overview.JoinCauses(s, e.causes) })
+	listed := map[string]int{} // by code
+	for _, c := range e.causes {
+		if listed[c.Code] == causesOfACode {
+			e.out.More++
+			continue
+		}
+		listed[c.Code]++
+		e.out.Causes = append(e.out.Causes, c)
+	}
 	return e.out, err
 }
 
@@ -55,6 +65,7 @@ func findSubject(s *record.State, text string) (api.Subject, error) {
 		{api.KindWorkload, s.Workloads[name].Name != "", false},
 		{api.KindHost, s.Hosts[name].Name != "", false},
 		{api.KindMigration, s.Migrations[migration.ID(name)].ID != "", false},
+		{api.KindSet, len(s.SetNamed(name).Members) > 0, true},
 		{api.KindPlan, s.Plans[name].Spec.Name != "", true},
 		{api.KindMaintenance, noMaintenance == nil, true},
 		{api.KindGroup, group, true},
@@ -85,20 +96,17 @@ type explainer struct {
 	*Health
 	now    time.Time
 	out    api.Explanation
-	listed map[string]int // causes, by code
+	causes []api.Cause
+	said   map[string][]api.Subject // the subjects of the causes, by their text
 }
 
 func (e *explainer) add(kind api.Kind, name string, reasons ...reason.Reason) {
 	for _, r := range reasons {
 		cause := api.Cause{Subject: api.Subject{Kind: kind, Name: name}, Reason: r}
-		repeats := func(o api.Cause) bool { return o.Text == r.Text && (o.Kind != kind || o.Name == name) }
-		switch {
-		case r.Code == "" || slices.ContainsFunc(e.out.Causes, repeats):
-		case e.listed[r.Code] == causesOfACode:
-			e.out.More++
-		default:
-			e.listed[r.Code]++
-			e.out.Causes = append(e.out.Causes, cause)
+		repeats := slices.ContainsFunc(e.said[r.Text], func(o api.Subject) bool { return o.Kind != kind || o.Name == name })
+		if r.Code != "" && !repeats {
+			e.causes = append(e.causes, cause)
+			e.said[r.Text] = append(e.said[r.Text], cause.Subject)
 		}
 	}
 }
@@ -178,6 +186,27 @@ func (e *explainer) workload(ctx context.Context, name string) (string, error) {
 		_, err = e.group(ctx, w.Group)
 	}
 	return state, err
+}
+
+func (e *explainer) set(ctx context.Context, name string) (string, error) {
+	var set record.Set
+	e.node.Read(func(s *record.State) { set = s.SetNamed(name) })
+	var states []string
+	members := map[string][]string{} // by state
+	for _, w := range set.Members {
+		state, err := e.workload(ctx, w.Name)
+		if err != nil {
+			return "", err
+		}
+		if members[state] == nil {
+			states = append(states, state)
+		}
+		members[state] = append(members[state], w.Name)
+	}
+	for i, state := range states {
+		states[i] = base.Listed(members[state]) + " " + state
+	}
+	return strings.Join(states, "; "), nil
 }
 
 // stillTells reports whether a migration ended within the last day, and left the workload as it is now.

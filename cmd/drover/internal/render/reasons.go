@@ -52,8 +52,9 @@ func reasonText(r reason.Reason) string {
 func HealthLine(h api.Health) string {
 	all, muted := 0, 0
 	for _, c := range h.Checks {
-		if all += c.Count; c.Muted != nil {
-			muted += c.Count
+		all += c.FaultCount()
+		if c.Muted != nil {
+			muted += c.FaultCount()
 		}
 	}
 	line := "health " + string(h.Status)

@@ -46,8 +46,8 @@ func (t *table) add(o *api.Overview, kind api.Kind, name string, reasons []reaso
 func problemsTable(o *api.Overview) table {
 	t := table{head: "PROBLEM CODE OF FOR WHAT"}
 	for _, c := range o.Health.Checks {
-		t.total += c.Count
-		for _, p := range c.Problems {
+		t.total += c.FaultCount()
+		for _, p := range c.Faults() {
 			row := tableRow{p.Subject, p.Severity, []string{string(p.Severity), p.Code, p.Name, ageAt(o, p.Since), p.Text}}
 			if c.Muted != nil {
 				row.severity, row.cells[0] = api.HealthOK, "muted"
