@@ -229,3 +229,17 @@ func TestWatchingFigures(t *testing.T) {
 		measure("explain", func() { must(c.Explain(t.Context(), "h-00000"))(t) })
 	})
 }
+
+func TestAnOverviewKnowsEndedSilencesAndIgnoresCase(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha := c.addHost("alpha")
+		c.awaitHealth("ok")
+		c.setQuiet(alpha, true)
+		c.awaitCause("alpha", reason.HostSilent)
+		c.setQuiet(alpha, false)
+		c.waitFor("the silence is known", func() bool {
+			o := must(c.any().Overview(t.Context(), api.OverviewQuery{Match: "ALPHA", Ends: true}))(t)
+			return len(o.Hosts) == 1 && len(o.Silences) == 1 && o.Silences[0].Host == "alpha"
+		})
+	})
+}

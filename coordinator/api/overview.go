@@ -212,11 +212,13 @@ type AuditEntry struct {
 // Effect is what a change has done to its subject, where its kind leaves that open.
 type Effect string
 
-// EffectOn and EffectOff are those of a cordon, a protection, a shutdown and a person's access. The others are those of
-// plans and maintenances.
+// EffectOn and EffectOff are those of a cordon, a protection, a shutdown and a person's access. A new workload is
+// adopted or started. The others are those of plans and maintenances.
 const (
 	EffectOn        Effect = "on"
 	EffectOff       Effect = "off"
+	EffectAdopted   Effect = "adopted"
+	EffectStarted   Effect = "started"
 	EffectPaused    Effect = "paused"
 	EffectResumed   Effect = "resumed"
 	EffectRepeated  Effect = "repeated" // resumed, and a host runs the command again

@@ -72,6 +72,11 @@ func (s *State) effectOf(change Change) api.Effect {
 		return onOrOff(c.Protection != nil)
 	case OperatorSet:
 		return onOrOff(c.Operator.Role != "")
+	case WorkloadAdd:
+		if c.Spec.Kind == workload.Adopt {
+			return api.EffectAdopted
+		}
+		return api.EffectStarted
 	case PlanState:
 		return planEffect(c.From, c.To)
 	case MaintenanceStep:

@@ -14,7 +14,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// action is something that --control allows. No action removes a workload or forces anything; that needs the command line.
+// action is something that --control allows. No action deletes data or forces anything; that needs the command line.
 type action struct {
 	Name string
 	// Verb begins the title of its question, and its first word labels the button that leads there.
@@ -71,7 +71,7 @@ var actions = []action{
 		Effect: "The host is uncordoned, and gets back what drains took from it.",
 	}, {
 		Name: "adopt", Verb: "Adopt the services of", need: api.NeedOperator, kinds: onHost, ask: askAdopt, do: adopt,
-		Effect: "drover takes charge of them as they run. Nothing is restarted, and `drover release NAME` undoes it.",
+		Effect: "drover takes charge of them as they run. Nothing is restarted, and Release undoes it.",
 	}, {
 		Name: "prepare", Verb: "Prepare", need: api.NeedOperator, kinds: onHost, ask: askPrepare, do: operate(api.VerbPrepare),
 		Effect: "The host gets the users, packages and files that the other hosts' services need. Their units there are disabled. " +
@@ -80,7 +80,7 @@ var actions = []action{
 		Name: "maintain", Verb: "Maintain", need: api.NeedAdmin, kinds: []api.Kind{api.KindCluster}, ask: askMaintain, do: beginMaintenance,
 		Effect: "Each host in turn is drained, runs the command, and is used again once it is back.",
 	}, {
-		Name: "migrate", Verb: "Move", need: api.NeedMover, kinds: []api.Kind{api.KindWorkload}, ask: askMove, checked: []string{"to", "mode"}, do: migrate,
+		Name: "migrate", Verb: "Move", need: api.NeedMover, kinds: []api.Kind{api.KindWorkload}, ask: askMove, checked: moveFields, do: migrate,
 		Effect: "The service is copied while it runs, pauses, and continues on the target.",
 	}, {
 		Name: "start", Verb: "Start", need: api.NeedOperator, kinds: onService, ask: askLife, do: operate(api.VerbStart),
@@ -100,6 +100,9 @@ var actions = []action{
 	}, {
 		Name: "recover", Verb: "Recover", need: api.NeedOperator, kinds: []api.Kind{api.KindWorkload, api.KindSet, api.KindHost}, ask: askRecover, do: recoverThem,
 		Effect: "Each service in the list continues from its newest restore point. What it has done since is lost.",
+	}, {
+		Name: "release", Verb: "Release", need: api.NeedOperator, kinds: onService, ask: askLife, do: operate(api.VerbRelease),
+		Effect: "drover forgets the service, which runs on under its own manager. It can be adopted again. An address in a cluster network is taken away.",
 	}, {
 		Name: "cancel-operation", Verb: "Cancel", need: api.NeedOperator, kinds: []api.Kind{kindOperation}, ask: askCancel, do: cancelOperation,
 		Effect: "No further step begins. What is done stays done, but a restart starts again what it has stopped.",

@@ -140,7 +140,7 @@ func auditEvents(audit []api.AuditEntry, operations []api.Operation) (all []even
 			hasStarted[entry.On], isShown = true, false
 		case "workload-add", "workload-raise", "workload-recover":
 			if hasStarted[entry.On] {
-				e.Text = deeds[entry.What+" "+string(api.EffectDone)].text
+				e.Text = confirmed(e.Text)
 			}
 			delete(hasStarted, entry.On)
 		case "workload-return":
@@ -161,13 +161,25 @@ func auditEvents(audit []api.AuditEntry, operations []api.Operation) (all []even
 	return all
 }
 
+// confirmed rewords a beginning, such as "began to start or restore", as done.
+func confirmed(beginning string) string {
+	verbs := strings.Split(strings.TrimPrefix(beginning, "began to "), " or ")
+	for i, verb := range verbs {
+		verbs[i] = pastTense(api.Verb(verb))
+	}
+	return strings.Join(verbs, " or ")
+}
+
 // isStepOf reports whether an operation has made an entry about the very thing that it acts on.
 func isStepOf(o api.Operation, e api.AuditEntry) bool {
 	if e.By != o.By || e.Time.Before(o.Began) || o.HasEnded() && e.Time.After(o.Ended) {
 		return false
 	}
-	if e.What == "drill-put" {
+	switch {
+	case e.What == "drill-put":
 		return o.Verb == api.VerbDrill
+	case o.Verb == api.VerbRecover && o.On.Kind == api.KindHost:
+		return e.What == "workload-recover" || e.What == "workload-return"
 	}
 	isAboutIt := o.On == e.About || o.On == api.Subject{Kind: api.KindWorkload, Name: e.On}
 	return isAboutIt && deeds[e.What].kind == api.KindWorkload && e.What != "workload-update"
@@ -227,11 +239,10 @@ var deeds = map[string]deed{
 	"host-remove":                {text: "removed host"},
 	"member-remove":              {text: "removed coordinator"},
 	"workload-add":               {"began to start or adopt", api.KindWorkload},
-	"workload-add done":          {text: "started or adopted"},
+	"workload-add adopted":       {text: "began to adopt"},
+	"workload-add started":       {text: "began to start"},
 	"workload-raise":             {"began to start or restore", api.KindWorkload},
-	"workload-raise done":        {text: "started or restored"},
 	"workload-recover":           {"began to recover", api.KindWorkload},
-	"workload-recover done":      {text: "recovered"},
 	"workload-return":            {"could not start or restore", api.KindWorkload},
 	"workload-restarted":         {"restarted", api.KindWorkload},
 	"workload-update":            {"changed", api.KindWorkload},
@@ -241,6 +252,7 @@ var deeds = map[string]deed{
 	"workload-protect":           {"changed the protection of", api.KindWorkload},
 	"workload-protect on":        {text: "set the protection of"},
 	"workload-protect off":       {text: "ended the protection of"},
+	"workload-take-over":         {text: "took over"},
 	"workload-remove":            {text: "removed service"},
 	"plan-put":                   {"made plan", api.KindPlan},
 	"plan-state":                 {"steered plan", api.KindPlan},
@@ -259,6 +271,14 @@ var deeds = map[string]deed{
 	"network-add":                {text: "added network"},
 	"network-remove":             {text: "removed network"},
 	"unmanaged-set":              {text: "changed which unmanaged services may go down"},
+	"points-discard":             {text: "discarded the restore points of"},
+	"points-keys-rotate":         {text: "rotated the keys of restore points"},
+	"recovery-key":               {text: "set the recovery key"},
+	"backups-set":                {text: "changed the schedule of backups"},
+	"key-add":                    {text: "added a key to the"},
+	"key-switch":                 {text: "switched the key of the"},
+	"key-retire":                 {text: "retired a key of the"},
+	"rebuild":                    {text: "rebuilt the cluster from"},
 	"group-set":                  {text: "changed group"},
 	"mute-end":                   {text: "unmuted"},
 	"mute-set":                   {text: "muted"},

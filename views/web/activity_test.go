@@ -40,6 +40,8 @@ func TestTheActivitySaysWhatWasDone(t *testing.T) {
 			{By: ada, What: "workload-recover", On: "db", About: shop},
 			{By: ada, What: "workload-return", On: "db", About: shop},
 			{By: ada, What: "admit", On: "db-1"},
+			{By: ada, What: "workload-add", On: "cron", Effect: api.EffectAdopted},
+			{By: ada, What: "workload-started", On: "cron"},
 		},
 	}
 	for i := range o.Audit {
@@ -68,6 +70,7 @@ ada resumed maintenance kernel to run its command again
 drover began to recover mail
 drover could not start or restore mail
 drover recovered mail
+ada adopted cron
 ada began to recover set shop (cancelled by ada)
 ada prepared host beta
 ada tried to stop set shop (failed: no)

@@ -19,12 +19,17 @@ const (
 	coldEffect = "The service's files are copied while it runs. Then it is stopped, and starts anew on the target: its memory and connections are lost."
 )
 
-// moveOptions returns the options of a single move, with the mode that the form has chosen.
+var moveFields = []string{"to", "mode", "leave-clients"}
+
+// moveOptions returns the configured options of a move, with what the form has chosen.
 func (o order) moveOptions() workerapi.MoveOptions {
 	m := o.moves
 	m.Mode = cmp.Or(migration.Mode(o.field("mode")), m.Mode)
 	if m.Mode == migration.Live {
 		m.Mode = "" // the default, as the command line sends it
+	}
+	if o.form.Has("leave-clients") {
+		m.Clients = workerapi.LeaveClients
 	}
 	return m
 }
@@ -34,6 +39,19 @@ type findings struct {
 	api.DoctorReport
 	Matter, Passed []workerapi.Finding
 	Err            error
+}
+
+// Strands reports whether clients would lose the service.
+func (f *findings) Strands() bool {
+	return slices.ContainsFunc(f.Matter, func(one workerapi.Finding) bool { return one.Strands })
+}
+
+// allows reports whether a move with these options would begin. The doctor does not know that it may leave clients behind.
+func (f *findings) allows(o workerapi.MoveOptions) bool {
+	refuses := func(one workerapi.Finding) bool {
+		return one.Verdict == workerapi.NoGo && (!one.Strands || o.Clients != workerapi.LeaveClients)
+	}
+	return f.Err == nil && !slices.ContainsFunc(f.Findings, refuses)
 }
 
 func askMove(ctx context.Context, o order, q *question) error {
@@ -51,7 +69,7 @@ func askMove(ctx context.Context, o order, q *question) error {
 		q.Effect += " But these start anew, and lose their memory and connections: " + strings.Join(q.Move.Restarts, ", ") + "."
 	}
 	q.Confirm = q.Title + " to " + q.Move.Target + how
-	if q.Move.Err != nil || q.Move.Verdict == workerapi.NoGo {
+	if !q.Move.allows(o.moveOptions()) {
 		q.Confirm = ""
 	}
 	return err
@@ -89,12 +107,9 @@ var planFields = []string{"fallback", "leave-clients", "split"}
 
 // planOptions returns the options of a plan's moves.
 func (o order) planOptions() workerapi.MoveOptions {
-	m := o.moves
+	m := o.moveOptions()
 	if o.form.Has("fallback") {
 		m.Mode = migration.Auto
-	}
-	if o.form.Has("leave-clients") {
-		m.Clients = workerapi.LeaveClients
 	}
 	return m
 }

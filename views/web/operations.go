@@ -153,15 +153,17 @@ func describeOperation(op api.Operation) operationDetail {
 		d.Notes = append(d.Notes, d.Prepared.Notes...)
 	}
 	for _, r := range op.Results() {
-		if r.Drill == nil {
-			d.Outcomes = append(d.Outcomes, r)
-		}
 		switch {
+		case r.Drill != nil:
+			continue
+		case op.CancelledBy != "" && r.Failure != nil && errs.KindOf(r.Failure.Err()) == errs.Aborted:
+			r.Failure = &api.Failure{Error: "cancelled before it was done"}
 		case r.Recovered != nil:
 			d.Notes = append(d.Notes, r.Recovered.Workload.Status.Notes...)
 		case r.Workload != nil:
 			d.Notes = append(d.Notes, r.Workload.Status.Notes...)
 		}
+		d.Outcomes = append(d.Outcomes, r)
 	}
 	d.Progress = slices.Compact(d.Progress)
 	return d

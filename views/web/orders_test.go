@@ -90,7 +90,7 @@ func (d *desk) StartWorkload(ctx context.Context, name string) (api.Workload, er
 }
 
 func (d *desk) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
-	return api.Migration{ID: "m-1"}, d.note(ctx, req.To+" "+string(req.Options.Mode))
+	return api.Migration{ID: "m-1"}, d.note(ctx, req.To+" "+string(req.Options.Mode)+req.Options.Clients)
 }
 
 // Examine lets one member restart if the others may move live.
@@ -98,6 +98,9 @@ func (d *desk) Examine(_ context.Context, req api.ExamineRequest) (api.DoctorRep
 	r := api.DoctorReport{Target: req.Target, Verdict: workerapi.Go, Cold: req.Mode == migration.Cold}
 	if req.Mode == migration.Auto {
 		r.Restarts = []string{"redis-16"}
+	}
+	if req.Target == "node-0" {
+		r.Verdict, r.Findings = workerapi.NoGo, []workerapi.Finding{{Verdict: workerapi.NoGo, Strands: true}}
 	}
 	return r, nil
 }
@@ -375,6 +378,12 @@ func TestAMoveIsTheOneThatItsFieldsSay(t *testing.T) {
 	d.says("these start anew, and lose their memory and connections: redis-16")
 	d.press("Move the set shop to node-2, and restart redis-16", nil)
 	d.hasDone("node-2 auto")
+
+	d.open("do/migrate/postgres-10?to=node-0&mode=cold")
+	d.says("although clients use", "not: Move postgres-10 to")
+	d.press("Check", url.Values{"leave-clients": {"on"}})
+	d.press("Move postgres-10 to node-0, cold", nil)
+	d.hasDone("node-0 cold" + workerapi.LeaveClients)
 }
 
 func TestADrainShowsItsObstaclesAndTheWaysPastThem(t *testing.T) {

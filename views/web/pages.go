@@ -225,6 +225,7 @@ type migrationDetail struct {
 	api.Migration
 	Row      api.MoveRow // of its whole set
 	Members  []api.MoveRow
+	Cold     []string // the workloads that restart
 	Warnings []api.Warning
 	Steps    []pauseStep
 	Phases   []phaseBar
@@ -241,9 +242,18 @@ func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 	if !m.Phase.Decided() {
 		p.Buttons = p.Offer(api.KindMigration, p.Name, "abort")
 	}
+	if m.Options.IsCold() {
+		d.Cold = append(d.Cold, m.Workload)
+	}
 	for _, id := range m.With {
-		if other, err := c.Migration(ctx, id); err == nil { // the record may have forgotten it
-			d.Members, d.Warnings = append(d.Members, moveRow(other)), append(d.Warnings, api.WarningsOf(other.Workload, other.Findings)...)
+		other, err := c.Migration(ctx, id)
+		if err != nil { // the record may have forgotten it
+			continue
+		}
+		d.Members = append(d.Members, moveRow(other))
+		d.Warnings = append(d.Warnings, api.WarningsOf(other.Workload, other.Findings)...)
+		if other.Options.IsCold() {
+			d.Cold = append(d.Cold, other.Workload)
 		}
 	}
 	if len(d.Members) > 0 {

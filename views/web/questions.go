@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"time"
@@ -174,8 +175,12 @@ func (s *Server) act(ctx context.Context, a action, o order) (result string, _ e
 		return a.do(ctx, o)
 	})
 	result, _ = v.(string) // as do returns it
-	if err == nil {
+	switch {
+	case err == nil:
 		s.sent.keep(result, sent)
+	case errors.Is(err, context.DeadlineExceeded):
+		err = errs.New(errs.Timeout, "the cluster has not answered within %s, and may have acted", actWithin).
+			WithNext("look at the activity before you try again")
 	}
 	return result, err
 }

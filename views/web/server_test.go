@@ -177,6 +177,7 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		"resume-maintenance": `/v1/maintenances/x/steer {"how":"resume"}`, "cancel-maintenance": `/v1/maintenances/x/steer {"how":"cancel"}`,
 		"start": `/v1/operations {"verb":"start","target":"x"}`, "stop": `/v1/operations {"verb":"stop","target":"x"}`,
 		"restart": `/v1/operations {"verb":"restart","target":"x"}`, "drill": `/v1/operations {"verb":"drill","target":"x"}`,
+		"release": `/v1/operations {"verb":"release","target":"x"}`,
 		"prepare": `/v1/operations {"verb":"prepare","target":"x"}`, "cancel-operation": `/v1/operations/x/cancel`,
 		"protect": `/v1/operations {"verb":"protect","target":"x","protect":{"settings":{"every_ns":90000000000,"copies":1},"given":["every"]}}`,
 		"recover": `/v1/operations {"verb":"recover","target":"x","recover":{"off":"node-0","reason":"burnt"}}`,
@@ -306,4 +307,25 @@ func TestALogThatDoesNotComeIsExplained(t *testing.T) {
 			t.Error(textOf(page))
 		}
 	})
+}
+
+// mixedSet is a fleet in which m-1 and m-2 are the moves of a set. The second is cold, and has the longer pause.
+type mixedSet struct{ *viewstest.Fleet }
+
+func (f mixedSet) Migration(ctx context.Context, id migration.ID) (api.Migration, error) {
+	m, err := f.Fleet.Migration(ctx, id)
+	m.With, m.Reasons = []migration.ID{"m-2"}, []reason.Reason{{Text: "it was paused for 196ms"}}
+	m.Pause.Target = append(m.Pause.Target, workerapi.PauseStep{Name: workerapi.OtherMembers, Took: 20 * time.Millisecond})
+	if id == "m-2" {
+		m.Workload, m.Options.Mode, m.Downtime.Measured = "redis-11", migration.Cold, 900*time.Millisecond
+		m.Reasons[0].Text = "it was paused for 900ms"
+	}
+	return m, err
+}
+
+func TestTheMoveOfASetHasOnePause(t *testing.T) {
+	d := newDesk(t, "")
+	d.server = newServer(t, mixedSet{d.Fleet}, false)
+	d.open("migration/m-1")
+	d.says("paused for 900ms", "Pause 900 ms", "not: paused for 196ms", "with a restart: redis-11", "waiting for the rest of its set 20 ms")
 }

@@ -121,7 +121,9 @@ func joinSets[T any](sets setNames, rows []T, describe func(T) (name, fate strin
 }
 
 func (s setNames) items(all []api.PlanResult) []joined[api.PlanResult] {
-	return joinSets(s, all, func(r api.PlanResult) (string, string) { return r.Workload, fmt.Sprintln(r.State, r.From, r.To) },
+	return joinSets(s, all, func(r api.PlanResult) (string, string) {
+		return r.Workload, fmt.Sprintln(r.State, r.From, r.To, r.Options.IsCold())
+	},
 		func(sum *api.PlanResult, r api.PlanResult) { sum.Reasons = slices.Concat(sum.Reasons, r.Reasons) })
 }
 

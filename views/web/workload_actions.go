@@ -40,6 +40,7 @@ func workloadActions(w api.Workload) []string {
 		"protect": lives(s),
 		"drill":   w.Newest != nil,
 		"recover": w.Newest != nil && (isGone(s) || s == workload.Silent),
+		"release": lives(s) && w.Spec.Kind == workload.Adopt && w.Protection == nil && w.Newest == nil,
 	})
 }
 
@@ -58,6 +59,7 @@ func setActions(members []api.WorkloadRow) []string {
 		"protect": someLive,
 		"drill":   hasPoint,
 		"recover": hasPoint && !someLive,
+		"release": someLive && !hasPoint && !some(func(m api.WorkloadRow) bool { return m.Adopted == "" || m.Every > 0 }),
 	})
 }
 
@@ -89,7 +91,7 @@ func namesOf(all []api.Workload) (names []string) {
 	return names
 }
 
-// askLife asks before a start, a stop or a restart, which take a set only if they name it.
+// askLife asks before a start, a stop, a restart or a release, which take a set only if they name it.
 func askLife(ctx context.Context, o order, q *question) error {
 	if o.on.Kind != api.KindSet {
 		return nil

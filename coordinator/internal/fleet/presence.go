@@ -72,8 +72,8 @@ func (p *presence) Hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 		return false, errs.New(errs.Conflict, "%s", why.Text).WithNext("%s", why.Command)
 	}
 	if last := p.said[host].At; !last.IsZero() && at.Sub(last) > Silence {
-		kept := p.silences[max(0, len(p.silences)+1-maxSilences):]
-		p.silences = append(kept, api.Silence{Host: host, From: last.UTC(), Until: at.UTC()})
+		p.silences = append(p.silences, api.Silence{Host: host, From: last.UTC(), Until: at.UTC()})
+		p.silences = p.silences[max(0, len(p.silences)-maxSilences):]
 	}
 	w := Report{Facts: hb.Facts, At: at, names: make([]string, len(hb.Workloads)), Trees: hb.Workloads, Pulse: pulse}
 	for i := range hb.Workloads {

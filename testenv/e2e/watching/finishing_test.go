@@ -222,6 +222,7 @@ func (p person) recoversAHostAtTheSecondTry() {
 	p.click("[href^='do/cancel-operation/']")
 	p.click(".primary")
 	p.ends("cancelled")
+	p.awaitText("#results", "cancelled before it was done")
 	p.screenshot("finish-cancelled")
 	release()
 	for _, name := range all {
@@ -240,9 +241,11 @@ func (p person) recoversAHostAtTheSecondTry() {
 func (p person) readsTheActivity() {
 	p.open(p.url + "activity")
 	p.screenshot("finish-activity")
-	p.awaitText("main", `admin recovered host beta.*began to recover host beta \(cancelled by admin\).*host beta fell silent.*host alpha answered again.*`+
-		`admin recovered set shop.*host alpha fell silent.*drilled set shop.*protected set shop.*admin uncordoned beta.*`+
+	p.awaitText("main", `admin recovered host beta.*began to recover host beta \(cancelled by admin\).*`+
+		`admin recovered set shop.*drilled set shop.*protected set shop.*admin uncordoned beta.*`+
 		`resumed maintenance \S+ without the hosts.*has failed.*to run its command again.*has failed.*moved job from alpha to beta`)
+	p.awaitText("main", "host beta fell silent")
+	p.awaitText("main", "host alpha answered again.*host alpha fell silent")
 	p.press("/", "S", "h", "o", "p")
 	p.await("!/job/.test(document.querySelector('main').innerText) && /recovered set shop/.test(document.querySelector('main').innerText)")
 }

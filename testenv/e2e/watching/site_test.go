@@ -93,4 +93,8 @@ func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 	fixture.Sh(t, c.Beta.Host, "grep -x '<patched>' /run/patched")
 	b.open(url + "workload/shop")
 	shows("service", "alpha.*unit shop.service.*<order>")
+
+	ask(set, "release", "Release the set")
+	confirm()
+	shows("released", "shop is released on alpha")
 }
