@@ -25,6 +25,16 @@ printf '[Timer]\nOnCalendar=2100-01-01\n' >shop.timer
 systemctl daemon-reload
 systemctl start cache shop shop.timer`
 
+// ring starts a unit with an io_uring, which CRIU cannot dump.
+const ring = `cat >/usr/local/bin/ring <<'END'
+#!/usr/bin/perl
+$| = 1; $params = "\0" x 120; syscall(425, 4, $params) >= 0 or die $!; print "open\n"; sleep
+END
+chmod +x /usr/local/bin/ring
+printf '[Service]\nExecStart=/usr/local/bin/ring\n' >/etc/systemd/system/ring.service
+systemctl daemon-reload
+systemctl start ring`
+
 func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 	t.Parallel()
 	ctx, bed := t.Context(), hosttest.Bed(t)
@@ -94,7 +104,20 @@ func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 	b.open(url + "workload/shop")
 	shows("service", "alpha.*unit shop.service.*<order>")
 
+	fixture.Sh(t, c.Alpha.Host, ring)
+	fixture.AwaitSh(t, c.Alpha.Host, "the ring is open", "journalctl -u ring | grep -q ': open'")
+	c.Do(t, "adopt", "ring", "--unit", "ring", "--host", "alpha")
+	c.Do(t, "label", "service", "ring", "drover/set="+c.Workload(t, "shop").SetName())
+	c.Do(t, "prepare", "beta")
+	ask(set, "migrate", "io_uring")
+	b.await("!document.querySelector('.primary')")
+	b.eval("document.forms[0].mode.value = 'auto'")
+	b.click("[name=step]")
+	shows("mixed", "to beta, and restart ring")
+	confirm()
+	b.awaitText("#cold", ": ring$")
+
 	ask(set, "release", "Release the set")
 	confirm()
-	shows("released", "shop is released on alpha")
+	shows("released", "shop is released on beta")
 }
