@@ -198,6 +198,9 @@ func TestTheNextLeaderCompletesEachKindOfOperation(t *testing.T) {
 					reached, goOn := c.holdAt(tc.host, tc.call, after)
 					id := c.submit(tc.req)
 					reached()
+					if tc.req.Verb != api.VerbRestart && tc.req.Verb != api.VerbProtect && c.submit(tc.req) != id {
+						t.Error("an equal request has not joined it")
+					}
 					c.kill(c.leader())
 					goOn()
 					if o := c.await(id); o.State != api.OperationDone || o.Continued != 1 {
@@ -235,9 +238,8 @@ func TestARestartThatFailsOrIsCancelledLeavesTheProjectRunning(t *testing.T) {
 			reached, goOn := c.holdAt("alpha", "Stop", true)
 			id := c.submit(onShop(api.VerbRestart))
 			reached()
-			if again := c.submit(onShop(api.VerbRestart)); again != id {
-				t.Errorf("the same request has begun %s beside %s", again, id)
-			}
+			_, err := c.any().Submit(t.Context(), onShop(api.VerbRestart))
+			wantKind(t, "a second restart", err, errs.Conflict)
 			if want == api.OperationCancelled {
 				must(c.any().CancelOperation(t.Context(), id))(t)
 				c.kill(c.leader())
@@ -275,6 +277,39 @@ func TestNoLeaderTrustsAnOldWordThatAHostIsOff(t *testing.T) {
 			t.Fatalf("db runs on %s", on)
 		}
 		c.waitLong("the same request, made anew, recovers the set", func() bool { return c.await(c.submit(req)).State == api.OperationDone })
+	})
+}
+
+func TestARestartThatWasLongWithoutALeaderStartsWhatItHasStopped(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withShop(adoptShop())
+		c.makeProject()
+		reached, goOn := c.holdAt("alpha", "Stop", true)
+		id := c.submit(onShop(api.VerbRestart))
+		reached()
+		only := c.leader()
+		c.kill(only)
+		goOn()
+		time.Sleep(6 * time.Minute) //nolint:forbidigo // in a bubble
+		c.start(only.cfg)
+		wantKind(t, "after six minutes", c.await(id).Failure.Err(), errs.Refused)
+		if c.world.runsOn("cache") != "alpha" || c.world.starts("db") != 1 {
+			t.Errorf("there has been %q", c.world.history)
+		}
+	})
+}
+
+func TestALaterLeaderRecoversNothingThatHasRunSince(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c.leaveSite(c.any(), c.lostSite()) // w0 is recovered, and is being probed
+		id := must(c.any().Operations(t.Context()))(t)[0].ID
+		c.kill(c.leader())
+		beta := c.world.hosts["beta"]
+		must(beta.Stop(t.Context(), "w0", 0, 0))(t)
+		first := c.await(id).Results()[0].Site
+		if first.Workload != "w0" || first.State != api.SiteFailed || c.world.starts("w0") != 2 {
+			t.Errorf("%+v, after %q", first, c.world.history)
+		}
 	})
 }
 

@@ -78,8 +78,10 @@ func (a *app) cmdRun() *cobra.Command {
 				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, render.ExitOf(w.Status))
 			}
 		} else if protect.Every > 0 && (!protected || cmd.Flags().Changed("auto")) {
-			sharesPoints := w.Protection != nil && len(w.Protection.With) > 0
-			asked := api.ProtectRequest{Settings: protect, Given: []string{"every"}, Alone: !sharesPoints, NoWait: true}
+			if w.Protection != nil {
+				protect.With = w.Protection.With
+			}
+			asked := api.ProtectRequest{Settings: protect, Given: []string{"every", "with"}, Alone: true, NoWait: true}
 			for _, flag := range []string{"auto", "lease", "or-files-only"} {
 				if cmd.Flags().Changed(flag) {
 					asked.Given = append(asked.Given, flag)

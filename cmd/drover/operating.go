@@ -18,7 +18,8 @@ import (
 func (a *app) operate(ctx context.Context, c *cluster, req api.OperationRequest, show func(api.Report) error) (api.Operation, error) {
 	req.ID = api.NewOperationID()
 	begun, err := c.Submit(ctx, req)
-	if errs.KindOf(err) == errs.NotFound && hasPreviousLeader(ctx, c) {
+	isLocal := errs.KindOf(err) == errs.NotFound && hasPreviousLeader(ctx, c)
+	if isLocal {
 		here, stop := context.WithCancel(context.WithoutCancel(ctx))
 		defer stop()
 		c = &cluster{Client: &client.Client{Coordinator: operation.Here(here, c.Coordinator), Finder: c.Finder}}
@@ -29,13 +30,15 @@ func (a *app) operate(ctx context.Context, c *cluster, req api.OperationRequest,
 		return begun, err
 	}
 
-	f := &operationFollower{app: a, cluster: c, show: show}
+	f := &operationFollower{app: a, cluster: c, show: show, isLocal: isLocal}
 	f.ID = cmp.Or(begun.ID, req.ID)
 	lost := f.follow(ctx)
 	if ctx.Err() != nil && f.Ended.IsZero() {
 		lost = f.interrupt(ctx)
 	}
 	switch {
+	case lost == nil && f.ReportsDropped && f.Failure == nil:
+		return f.Operation, errs.New(errs.Failed, "operation %s was done long ago, and its results are no longer kept", f.ID).WithNext("drover list")
 	case lost == nil:
 		return f.Operation, f.Failure.Err()
 	case errs.KindOf(lost) == errs.NotFound && err != nil: // it has not begun
@@ -66,6 +69,7 @@ type operationFollower struct {
 	app     *app
 	cluster *cluster
 	show    func(api.Report) error
+	isLocal bool   // it runs in this process, and ends with that
 	seen    uint64 // the number of the last report
 }
 
@@ -108,7 +112,7 @@ func (f *operationFollower) take(news api.Operation) error {
 // interrupt cancels the operation after ctrl-C, and watches it end. After SIGTERM it goes on: that comes from a session or a
 // machine that is shutting down, and not from a person who has changed their mind.
 func (f *operationFollower) interrupt(ctx context.Context) error {
-	if errors.Is(context.Cause(ctx), signalled{syscall.SIGTERM}) {
+	if errors.Is(context.Cause(ctx), signalled{syscall.SIGTERM}) && !f.isLocal {
 		return f.leave("goes on")
 	}
 	ctx, stop := interruptible(context.WithoutCancel(ctx))
@@ -134,5 +138,8 @@ func (f *operationFollower) interrupt(ctx context.Context) error {
 }
 
 func (f *operationFollower) leave(what string) error {
+	if f.isLocal {
+		return errs.New(errs.Failed, "interrupted: it is done in part").WithNext("repeat the command")
+	}
 	return errs.New(errs.Failed, "stopped watching: operation %s %s in the cluster", f.ID, what).WithNext("drover watch %s", f.ID)
 }

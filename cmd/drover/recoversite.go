@@ -48,7 +48,8 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, req api.SiteRequest) 
 		now := *r.Site
 		now.Waits, now.Error = render.OneLine(now.Waits), render.OneLine(now.Error)
 		results[i] = now
-		return a.Update(render.SiteProgress{Last: now, All: results})
+		_ = a.Update(render.SiteProgress{Last: now, All: results}) // the exit code still counts if the reader has gone
+		return nil
 	})
 	if o.Ended.IsZero() {
 		return failed

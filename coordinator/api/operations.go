@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -16,7 +17,7 @@ import (
 // goes on if its client is lost, and the next leader continues it.
 type Operating interface {
 	// Submit checks a request, and begins its operation. It returns the existing operation if one has the request's ID, or
-	// if an equal request is under way. A dry run ends with the check, and is not recorded.
+	// if an equal request is under way; an equal restart is a conflict. A dry run ends with the check, and is not recorded.
 	//drover:call POST /v1/operations NeedOperator
 	Submit(ctx context.Context, req OperationRequest) (Operation, error)
 	// Operations lists the recorded operations without their reports, the newest first.
@@ -80,6 +81,8 @@ type Operation struct {
 	Failure *Failure `json:"failure,omitempty"`
 	// Reports are in the order in which they were made. The record keeps those of recent operations only.
 	Reports []Report `json:"reports,omitempty"`
+	// ReportsDropped says that it has had reports, which are no longer kept.
+	ReportsDropped bool `json:"reports_dropped,omitempty"`
 }
 
 // HasEnded reports whether the state is final.
@@ -118,6 +121,7 @@ type Report struct {
 	// Workload is its state after it was adopted, started, stopped, protected or unprotected, or before its release.
 	Workload  *Workload   `json:"workload,omitempty"`
 	Released  *HandedBack `json:"released,omitempty"` // nil for a command that has ended, and needs no release
+	Forecast  bool        `json:"forecast,omitempty"` // Released is what the check expects
 	Recovered *Recovered  `json:"recovered,omitempty"`
 	Fetching  *Fetching   `json:"fetching,omitempty"`
 
@@ -134,6 +138,8 @@ func (r Report) Text() string {
 		return r.Note
 	case r.Failure != nil:
 		return r.Name + ": " + r.Failure.Error
+	case r.Forecast:
+		return r.Name + " can be released, and is not yet"
 	case r.Released != nil:
 		return r.Name + " is released on " + r.Workload.Owner
 	case r.Recovered != nil:
@@ -163,6 +169,9 @@ type Failure struct {
 func FailureOf(err error) *Failure {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, context.Canceled) {
+		err = errs.New(errs.Aborted, "interrupted")
 	}
 	err = errs.Bounded(err)
 	return &Failure{Error: err.Error(), Kind: errs.KindOf(err).String(), Next: errs.NextOf(err), Causes: errs.CausesOf(err)}

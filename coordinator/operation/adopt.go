@@ -157,6 +157,10 @@ func (j *job) adoptOne(ctx context.Context, s api.Adoptee) (api.Workload, error)
 			}
 		}
 	}
+	if _, unknown := j.calls.Workload(ctx, s.Spec.Name); j.isContinued && s.Spec.Find.Pid != 0 && unknown != nil {
+		return api.Workload{}, errs.New(errs.Refused, "the leader has changed, and process %d may be another by now", s.Spec.Find.Pid).
+			WithNext("check that, and repeat the command")
+	}
 	w, err := j.calls.Run(ctx, s.RunRequest)
 	mayHaveJoined := s.Project != "" && s.Spec.Address == "" // a container joins its project by itself
 	if err != nil && errs.KindOf(err) == errs.Conflict && (j.isContinued || mayHaveJoined) {

@@ -13,8 +13,9 @@
 // An operation that fails or is cancelled is undone where half of it would do harm: a restart starts what it has stopped,
 // and a failed first protection is ended. Any other is resumed by submitting it again.
 //
-// A person's word that a host is off does not keep: the host may have been switched on since. So no leader continues a
-// recovery that rests on one after a longer time without a leader, and a rebuild removes all unfinished operations.
+// A request does not keep: a host that was declared off may have been switched on since. So no leader continues an operation
+// after a longer time without a leader, or a step for a workload that somebody has changed meanwhile. A rebuild removes all
+// unfinished operations.
 //
 // While the cluster's level is protocol.Previous, the record cannot hold operations. They outlast their client then, but
 // not their leader.

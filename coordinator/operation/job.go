@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// offKeepsFor is how long after the last sign of a leader the next one still trusts that a host is off. A leader that
-	// works on such an operation gives a sign at each attendEvery.
-	offKeepsFor = 5 * time.Minute
+	// keepsFor is how long after the last sign of a leader the next one still continues an operation. A leader gives a sign
+	// at each attendEvery.
+	keepsFor    = 5 * time.Minute
 	attendEvery = time.Minute
 	// startsSettleWithin is how long a later leader waits to learn what has come of the last one's orders to start. For
 	// busyWithin after that, it repeats steps that meet a busy workload or host.
@@ -69,11 +69,14 @@ func (r *Runner) newJob(o record.Operation) *job {
 // carryOut runs the operation and records its end. If the term ends first, it leaves the operation to the next leader.
 func (j *job) carryOut() {
 	defer j.cancel()
+	v := verbs[j.req.Verb]
 	err := j.resume()
 	if err == nil {
 		stopAttending := j.attend()
-		err = verbs[j.req.Verb].run(j.cancellable, j)
+		err = v.run(j.cancellable, j)
 		stopAttending()
+	} else if v.undo != nil && j.lasting.Err() == nil {
+		err = v.undo(j, err)
 	}
 	if errs.KindOf(err) == errs.Unavailable { // a leader that is losing its connections should not record that as the result
 		wait.Sleep(j.lasting, retryEvery)
@@ -96,11 +99,10 @@ func (j *job) resume() error {
 	if !j.isContinued {
 		return nil
 	}
-	if off, unattended := j.declaredOff(), time.Since(j.work.Attended).Abs(); len(off) > 0 && unattended > offKeepsFor {
-		return errs.New(errs.Refused, "the recovery was without a leader for %s, and %s may have been switched on since", unattended.Round(time.Second), off[0]).
-			WithNext("if it is still off, repeat the command: it goes on where it stopped")
+	unattended := time.Since(j.work.Attended).Abs()
+	if unattended <= keepsFor { // a sign now would let the next leader continue
+		wait.Until(j.lasting, retryEvery, func() bool { return j.save() == nil })
 	}
-	wait.Until(j.lasting, retryEvery, func() bool { return j.save() == nil })
 	wait.Until(j.lasting, retryEvery, j.leader.HasHeardHosts)
 	settling, cancel := context.WithTimeout(j.lasting, startsSettleWithin)
 	defer cancel()
@@ -112,31 +114,28 @@ func (j *job) resume() error {
 		})
 	}
 	j.retryUntil = time.Now().Add(busyWithin)
+	if unattended > keepsFor {
+		return errs.New(errs.Refused, "it was without a leader for %s, and may no longer be wanted", unattended.Round(time.Second)).
+			WithNext("if it is, repeat the command: it goes on where it stopped")
+	}
+	for _, m := range j.work.Members {
+		isAnother := func(w api.Workload) bool { return !m.Created.IsZero() && !w.Created.Equal(m.Created) }
+		if _, is := j.changedSince(m, isAnother); is {
+			return errChanged(m.Name, "created anew")
+		}
+	}
 	return j.lasting.Err()
 }
 
-// declaredOff returns the hosts of which the request says that they are off.
-func (j *job) declaredOff() []string {
-	switch {
-	case j.req.Site != nil:
-		return j.req.Site.Off
-	case j.req.Recover.Off != "":
-		return []string{j.req.Recover.Off}
-	}
-	return nil
-}
-
-// attend keeps record.Work.Attended fresh if a later leader would look at it, until stop is called.
+// attend keeps record.Work.Attended fresh until stop is called.
 func (j *job) attend() (stop func()) {
 	ctx, cancel := context.WithCancel(j.lasting)
 	var signs sync.WaitGroup
-	if len(j.declaredOff()) > 0 {
-		signs.Go(func() {
-			for wait.Sleep(ctx, attendEvery) {
-				_ = j.save() // without it, the next leader only asks the person again
-			}
-		})
-	}
+	signs.Go(func() {
+		for wait.Sleep(ctx, attendEvery) {
+			_ = j.save() // without it, the next leader only asks the person again
+		}
+	})
 	return func() {
 		cancel()
 		signs.Wait()
@@ -161,6 +160,9 @@ func (j *job) recordable() record.Operation {
 	work.Attended = time.Now().UTC()
 	o := record.Operation{Operation: j.state, Work: &work}
 	o.Reports = withoutPassing(o.Reports, j.passing)
+	for i, r := range o.Reports {
+		o.Reports[i] = withoutEnvironment(r)
+	}
 	return o
 }
 

@@ -65,6 +65,12 @@ func checkRestart(ctx context.Context, j *job) error {
 
 func start(ctx context.Context, j *job) error {
 	return j.atOnce(j.work.Members, func(m record.Before) error {
+		isStopped := func(w api.Workload) bool {
+			return w.Epoch != m.Epoch && w.Status.End != nil && w.Status.End.Cause == workload.StoppedBy && w.Status.End.At.After(j.summary().Began)
+		}
+		if _, is := j.changedSince(m, isStopped); is {
+			return errChanged(m.Name, "stopped")
+		}
 		return j.step(ctx, func() error { return j.startMember(ctx, m.Name) })
 	})
 }
@@ -91,6 +97,9 @@ func (j *job) startMember(ctx context.Context, name string) error {
 // stop stops each member before those that it needs.
 func stop(ctx context.Context, j *job) error {
 	for _, m := range slices.Backward(j.work.Members) {
+		if _, is := j.changedSince(m, func(w api.Workload) bool { return w.Epoch != m.Epoch && w.HasTree() }); is {
+			return errChanged(m.Name, "started or moved")
+		}
 		if err := j.step(ctx, func() error { return j.stopMember(ctx, m.Name) }); err != nil {
 			return err
 		}
@@ -144,10 +153,19 @@ func restart(ctx context.Context, j *job) error {
 
 // restartProject stops a compose project whole, and then starts it.
 func (j *job) restartProject(ctx context.Context, due []record.Before) error {
+	mayBeStopping := j.isContinued // the first that still runs, by an order of the last leader
 	for _, m := range slices.Backward(due) {
-		err := ctx.Err()
-		if err == nil {
-			err = j.step(j.lasting, func() error { return j.stopMember(j.lasting, m.Name) })
+		stop := func() error { return j.stopMember(j.lasting, m.Name) }
+		var err error
+		if mayBeStopping {
+			w, _ := j.calls.Workload(j.lasting, m.Name) // the stop reports an unknown one
+			mayBeStopping = !w.HasTree()
+			err = j.insist(j.lasting, stop)
+		} else {
+			err = cmp.Or(ctx.Err(), j.leader.Entitled(j.summary().By, j.req.Need()))
+			if err == nil {
+				err = j.insist(j.lasting, stop)
+			}
 		}
 		if err != nil {
 			return j.undoStops(err)

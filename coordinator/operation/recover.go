@@ -158,10 +158,30 @@ func (j *job) recoverFirst(ctx context.Context, o api.RecoverOptions) error {
 
 func (j *job) recoverMember(ctx context.Context, name string, o api.RecoverOptions) (done api.Recovered, err error) {
 	err = j.step(ctx, func() (err error) {
+		if i := slices.IndexFunc(j.work.Members, func(m record.Before) bool { return m.Name == name }); i >= 0 {
+			m := j.work.Members[i]
+			if _, is := j.changedSince(m, func(w api.Workload) bool { return w.Status.State != workload.Running && hasRunSince(m, w) }); is {
+				return errs.New(errs.Refused, "%s has run since this recovery began under an earlier leader, so its files may be newer than its points", name).
+					WithNext("drover show %s says how it comes back", name)
+			}
+		}
 		done, err = j.calls.Recover(ctx, name, o)
 		return err
 	})
 	return done, err
+}
+
+// hasRunSince reports whether a workload may have been started since the check, by this recovery or otherwise.
+func hasRunSince(m record.Before, w api.Workload) bool {
+	r := w.Recovery
+	switch {
+	case r.Stands() != nil && r.Stands().Epoch > m.Epoch:
+		return true
+	case m.Created.IsZero(): // the recovery has taken it over
+		return false
+	}
+	isReturned := r != nil && r.Failed && r.Epoch+1 == w.Epoch
+	return w.Epoch != m.Epoch && !isReturned
 }
 
 // recoveredBefore returns the recovery of a member, if an earlier leader has completed it for this operation.

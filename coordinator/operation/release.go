@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/coordinator/record"
 	"drover/internal/errs"
 )
 
@@ -20,6 +19,7 @@ func checkRelease(ctx context.Context, j *job) error {
 	}
 	j.actOn(subjectOf(set), set.Members...)
 	if set.Name == "" { // its call checks it
+		j.report(api.Report{Name: set.Members[0].Name, Workload: &set.Members[0], Released: &api.HandedBack{}, Forecast: true})
 		return nil
 	}
 	for _, w := range set.Members {
@@ -31,7 +31,7 @@ func checkRelease(ctx context.Context, j *job) error {
 		if err != nil {
 			return err
 		}
-		j.report(api.Report{Name: w.Name, Workload: &w, Released: &stays})
+		j.report(api.Report{Name: w.Name, Workload: &w, Released: &stays, Forecast: true})
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func checkReleaseAll(ctx context.Context, j *job) error {
 		r := api.Report{Name: w.Name, Workload: &w}
 		if !w.Spec.Traits().Sandboxed || w.HasTree() || w.Status.End.Restarts() {
 			stays, err := j.calls.HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true})
-			r.Released, r.Failure = &stays, api.FailureOf(err)
+			r.Released, r.Failure, r.Forecast = &stays, api.FailureOf(err), true
 		}
 		if r.Failure != nil && w.SetName() != "" && holdsUp[w.SetName()] == "" {
 			holdsUp[w.SetName()] = w.Name
@@ -76,7 +76,8 @@ func release(ctx context.Context, j *job) error {
 	holdsUp := map[string]error{} // by set
 	for _, m := range j.work.Members {
 		w, err := j.calls.Workload(j.lasting, m.Name)
-		if j.isContinued && isGone(m, w, err) { // what it has left stands in the report of the check
+		if j.isContinued && err != nil && errs.KindOf(err) == errs.NotFound {
+			j.confirmForecast(m.Name)
 			continue
 		}
 		var stays api.HandedBack
@@ -105,12 +106,14 @@ func release(ctx context.Context, j *job) error {
 	return err
 }
 
-// isGone reports whether the answer for a workload's name shows that it was released.
-func isGone(before record.Before, now api.Workload, err error) bool {
-	if err != nil {
-		return errs.KindOf(err) == errs.NotFound
+// confirmForecast reports the release of a workload by an earlier leader, as the check has expected it.
+func (j *job) confirmForecast(name string) {
+	for _, r := range j.snapshot().Results() {
+		if r.Name == name {
+			r.Forecast = false
+			j.report(r)
+		}
 	}
-	return !now.Created.Equal(before.Created)
 }
 
 func (j *job) releaseOne(ctx context.Context, w api.Workload) (stays api.HandedBack, err error) {

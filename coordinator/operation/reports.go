@@ -105,3 +105,16 @@ func (j *job) after(number uint64) (o api.Operation, more bool) {
 	}
 	return api.Operation{ID: o.ID, Verb: o.Verb, On: o.On, State: api.OperationRunning, By: o.By, Began: o.Began, Reports: o.Reports[:maxBatch]}, true
 }
+
+// withoutEnvironment returns a report for the record, where it may outlast its workload. Variables may be secrets.
+func withoutEnvironment(r api.Report) api.Report {
+	if r.Workload != nil {
+		r.Workload = new(*r.Workload)
+		r.Workload.Spec.Env, r.Workload.Status.Spec.Env = nil, nil
+	}
+	if r.Recovered != nil {
+		r.Recovered = new(*r.Recovered)
+		r.Recovered.Workload.Spec.Env, r.Recovered.Workload.Status.Spec.Env = nil, nil
+	}
+	return r
+}

@@ -73,12 +73,17 @@ func (r *Runner) takeUp() {
 	defer r.mu.Unlock()
 	for _, o := range r.leader.Recorded() {
 		if !o.HasEnded() && r.jobs[o.ID] == nil && r.term.Err() == nil {
-			j := r.newJob(o)
-			j.state.Continued++
-			r.jobs[o.ID] = j
-			r.work.Go(j.carryOut)
+			r.takeUpLocked(o)
 		}
 	}
+}
+
+func (r *Runner) takeUpLocked(o record.Operation) *job {
+	j := r.newJob(o)
+	j.state.Continued++
+	r.jobs[o.ID] = j
+	r.work.Go(j.carryOut)
+	return j
 }
 
 func (r *Runner) forgetOld() {
@@ -104,8 +109,9 @@ func (r *Runner) Submit(ctx context.Context, req api.OperationRequest) (api.Oper
 	if j, err := r.find(id); err == nil {
 		return j.summary(), nil
 	}
+	r.takeUp()
 	if j := r.underWay(req); j != nil {
-		return j.summary(), nil
+		return j.summary(), j.refuseAgain()
 	}
 
 	state := api.Operation{ID: id, Verb: req.Verb, State: api.OperationRunning, By: r.leader.Caller(ctx), Began: time.Now().UTC()}
@@ -122,6 +128,9 @@ func (r *Runner) begin(ctx context.Context, j *job) (api.Operation, error) {
 	r.mu.Lock()
 	other := cmp.Or(r.jobs[j.id], r.underWayLocked(j.req))
 	err := ctx.Err()
+	if other != nil && other.id != j.id {
+		err = other.refuseAgain()
+	}
 	if _, is := r.withdrawn[j.id]; is {
 		err = context.Canceled
 	}
@@ -153,6 +162,15 @@ func (r *Runner) begin(ctx context.Context, j *job) (api.Operation, error) {
 	return begun, nil
 }
 
+// refuseAgain returns an error if an equal request may not join a job.
+func (j *job) refuseAgain() error {
+	if verbs[j.req.Verb].again != isRefused {
+		return nil
+	}
+	return errs.New(errs.Conflict, "another operation on %s is under way: %s does the same", j.summary().On.Name, j.id).
+		WithNext("drover watch %s follows it; then try again", j.id)
+}
+
 // underWay returns the job that a request joins, or nil.
 func (r *Runner) underWay(req api.OperationRequest) *job {
 	r.mu.Lock()
@@ -161,7 +179,7 @@ func (r *Runner) underWay(req api.OperationRequest) *job {
 }
 
 func (r *Runner) underWayLocked(req api.OperationRequest) *job {
-	if verbs[req.Verb].repeats {
+	if verbs[req.Verb].again == beginsAnew {
 		return nil
 	}
 	key := keyOf(req)
@@ -190,7 +208,6 @@ func keyOf(req api.OperationRequest) string {
 
 // find returns the job with an ID. For an operation that has ended long ago, it makes one from the record.
 func (r *Runner) find(id string) (*job, error) {
-	r.takeUp()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if j := r.jobs[id]; j != nil {
@@ -200,8 +217,12 @@ func (r *Runner) find(id string) (*job, error) {
 		return nil, errTermEnded()
 	}
 	for _, o := range r.leader.Recorded() {
-		if o.ID == id {
+		switch {
+		case o.ID != id:
+		case o.HasEnded():
 			return &job{id: id, state: o.Operation}, nil
+		default:
+			return r.takeUpLocked(o), nil
 		}
 	}
 	return nil, errs.New(errs.NotFound, "no operation is called %q", id).WithNext("drover list operations")

@@ -107,9 +107,27 @@ func (j *job) actOn(subject api.Subject, members ...api.Workload) {
 		if w.HasTree() {
 			before.Started = w.Status.Started
 		}
+		if w.Protection != nil {
+			before.Protected = w.Protection.Since
+		}
 		j.work.Members = append(j.work.Members, before)
 	}
 }
 
 // isForSet reports whether the operation's subject is a named set.
 func (j *job) isForSet() bool { return j.summary().On.Kind == api.KindSet }
+
+// changedSince returns a member as it is now, if this leader continues the operation and finds that somebody has changed it
+// since the check. Steps that an earlier leader may have taken must not undo such a change.
+func (j *job) changedSince(m record.Before, differs func(api.Workload) bool) (api.Workload, bool) {
+	if !j.isContinued {
+		return api.Workload{}, false
+	}
+	w, err := j.calls.Workload(j.lasting, m.Name)
+	return w, err == nil && differs(w)
+}
+
+func errChanged(name, how string) error {
+	return errs.New(errs.Conflict, "%s has been %s since this operation began under an earlier leader, and is left as it is", name, how).
+		WithNext("drover show %s; repeat the command if you still mean it", name)
+}

@@ -71,7 +71,8 @@ func (d *decision) routeOf(i int) (r route, ok bool) {
 	if i < len(d.plan.Spec.Migrations) {
 		r.to = d.plan.Spec.Migrations[i].To
 	}
-	lives := w.Name != "" && gone(w).Code == ""
+	mayLiveAway := w.Status.State == workload.Silent && w.Owner != r.from // the rest must not go to another host meanwhile
+	lives := w.Name != "" && (gone(w).Code == "" || mayLiveAway)
 	return r, lives && r.from != r.to && (d.drained[r.from] || !d.isDrain())
 }
 
@@ -276,6 +277,9 @@ func (d *decision) reunite() {
 			continue
 		}
 		for _, i := range slices.Backward(p.away) {
+			if item := d.plan.Items[i]; d.hasCrashedOnArrival(item) && item.To != p.from { // it goes back like the others
+				d.setItem(i, item, moved, reason.Reason{})
+			}
 			if item := d.plan.Items[i]; item.State == moved && !d.starting[item.Workload] {
 				d.returnItem(i, item)
 			}
@@ -284,6 +288,12 @@ func (d *decision) reunite() {
 			}
 		}
 	}
+}
+
+// hasCrashedOnArrival reports whether an item has failed only by a death in probation, after which it was started on its target.
+func (d *decision) hasCrashedOnArrival(item api.PlanResult) bool {
+	m := d.migrations[item.Migration]
+	return item.State == failed && m != nil && m.Crash.Code != "" && reason.Find(item.Reasons, m.Crash.Code).Code != ""
 }
 
 // Midway reports whether cancelling a plan now could part workloads that may need each other.

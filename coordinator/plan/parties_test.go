@@ -116,6 +116,17 @@ func TestAPartyThatHasBegunIsNotLeftParted(t *testing.T) {
 	if mark := cordoned[1].(Mark); mark.Item.Reasons[0].Code != reason.HostCordoned {
 		t.Errorf("after a cordon of its target: %s", said(cordoned))
 	}
+	silent := w().host("gamma", func(h *api.Host) { h.State = "silent" }).workload("db", func(x *api.Workload) { x.Status.State = workload.Silent })
+	if actions := said(Next(draining(db, "site anywhere"), silent.State)); strings.Contains(actions, "start site") {
+		t.Errorf("while its target is silent: %s", actions)
+	}
+	crash := reason.Reason{Code: reason.WorkloadCrashed, Text: "it has died"}
+	crashed, hit := failures(3), draining("db gamma failed from alpha m-0", "site gamma failed from alpha m-3")
+	crashed.Migrations[0].Crash = crash
+	hit.Items[0].Reasons = []reason.Reason{crash}
+	if actions := said(Next(hit, crashed.State)); !strings.Contains(actions, "start db (moved) to alpha") {
+		t.Errorf("after a death in probation: %s", actions)
+	}
 	if !Midway(draining(db, "site anywhere"), w().State) || Midway(draining("db anywhere", "site anywhere"), newWorld().adopted("alpha", "db", "site").State) {
 		t.Error("a plan is midway only once a party has begun")
 	}

@@ -43,6 +43,8 @@ type Before struct {
 	Created time.Time       `json:"created,omitzero"`
 	Epoch   migration.Epoch `json:"epoch,omitempty"`
 	Started time.Time       `json:"started,omitzero"` // of its tree; zero if it had none
+	// Protected is api.Protection.Since, or zero.
+	Protected time.Time `json:"protected,omitzero"`
 }
 
 // OperationPut adds an operation, or replaces one that has not ended.
@@ -81,8 +83,9 @@ func keptOperations(all []Operation, now time.Time) (kept []Operation) {
 			if ended > maxEndedOperations {
 				continue
 			}
-			if ended > newestWithReports && now.Sub(o.Ended) > reportsKeptFor {
+			if ended > newestWithReports && now.Sub(o.Ended) > reportsKeptFor && len(o.Reports) > 0 {
 				o.Reports = nil
+				o.ReportsDropped = true
 			}
 		}
 		kept = append(kept, o)
