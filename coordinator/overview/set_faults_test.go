@@ -90,6 +90,17 @@ func TestAFaultOfASetIsListedOnceAndAMembersOwnStays(t *testing.T) {
 	}
 }
 
+func TestFaultsOfACommonProtectionAreListedOnce(t *testing.T) {
+	for _, code := range []string{
+		reason.PointsApart, reason.PointsIncomplete, reason.OffsiteFailing, reason.DrillFailed, reason.LeaseAtRisk, reason.LeaseRefused, reason.FailoverBlocked,
+	} {
+		h := New(withSite(func(name string) reason.Reason { return reason.New(code, "%s has it", name) })).Health(api.ClusterStatus{}, nil)
+		if lines := faultLines(h); len(lines) != 2 { // the set's, and mail's
+			t.Errorf("%s: health lists %q", code, lines)
+		}
+	}
+}
+
 func TestEachMemberKeepsItsProblemForProgramsAndMutes(t *testing.T) {
 	f := New(withSite(func(name string) reason.Reason { return late(name, "php is busy") }))
 	check := f.Health(api.ClusterStatus{}, nil).Checks[0]

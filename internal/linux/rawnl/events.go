@@ -60,3 +60,9 @@ func (e *Events) LinkName(index uint32) string {
 	}
 	return link.Name()
 }
+
+// Messages returns the messages in a datagram, or none if it is not netlink's. Their data shares b's memory.
+func Messages(b []byte) []syscall.NetlinkMessage {
+	all, _ := syscall.ParseNetlinkMessage(b)
+	return all
+}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -88,8 +87,7 @@ func ListUnix() (map[uint32]Unix, error) {
 // HideBacklog edits a netlink reply that lists unix sockets, and returns which of these inodes it has. Such a client then seems
 // to have sent nothing that is unread, and such a listener to have no closed connection. Any other data stays as it is.
 func HideBacklog(reply []byte, inodes map[uint32]bool) (found []uint32) {
-	messages, _ := syscall.ParseNetlinkMessage(reply) // it may be something else
-	for _, m := range messages {
+	for _, m := range rawnl.Messages(reply) {
 		if m.Header.Type != unix.SOCK_DIAG_BY_FAMILY || len(m.Data) < messageLen || m.Data[0] != unix.AF_UNIX {
 			continue
 		}
