@@ -306,3 +306,33 @@ func TestADrillChoosesAgainIfItsHostLosesThePointMeanwhile(t *testing.T) {
 		}
 	})
 }
+
+func TestTheMembersOfASetAreDrilledTogetherIfOneHostHasTheirPoints(t *testing.T) {
+	for hostOfDB, sideBySide := range map[string]bool{"beta": false, "gamma": true} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			c.withHosts("alpha", "beta", "gamma")
+			hosts := map[string]string{"redis": "beta", "db": hostOfDB}
+			for name, host := range hosts {
+				c.run(name, "alpha")
+				must(c.any().Protect(t.Context(), name, everyMinute(host)))(t)
+				c.waitFor("it has a point", func() bool { return must(c.any().Workload(t.Context(), name))(t).Newest != nil })
+			}
+			set := api.LabelRequest{Workloads: []string{"redis", "db"}, Set: map[string]string{api.SetLabel: "site"}}
+			must(0, c.any().Label(t.Context(), set))(t)
+
+			last := must(c.drill(ofRedis(port("6379"))))(t)
+			for name, host := range hosts {
+				if r := last[name]; r.State != api.DrillPassed || r.Host != host {
+					t.Errorf("%s, with its points on %s: %+v", name, host, r)
+				}
+			}
+			if len(last["redis"].Probes) != 1 || len(last["db"].Probes) != 0 {
+				t.Errorf("the probe was for redis alone: %+v", last)
+			}
+			// A fake worker drills the members of one call in turn, each for a second.
+			if gap := last["db"].Began.Sub(last["redis"].Began).Abs(); (gap < time.Second) != sideBySide {
+				t.Errorf("with the points of db on %s, they began %s apart", hostOfDB, gap)
+			}
+		})
+	}
+}

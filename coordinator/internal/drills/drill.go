@@ -223,46 +223,52 @@ func (d *drill) together(ctx context.Context, first int, workloads []record.Work
 		members = append(members, member{w, first + i, lifecycle.ProbingOf(w, probing)})
 		d.say(first+i, d.result(first+i))
 	}
-	sets := d.bySet(ctx, members)
+	d.sideBySide(ctx, d.bySet(ctx, members), stage)
+}
+
+// sideBySide drills sets in parallel, and waits for all.
+func (d *drill) sideBySide(ctx context.Context, sets [][]member, stage *api.Group) {
 	var work sync.WaitGroup
-	for _, m := range members {
+	for _, set := range sets {
 		work.Go(func() {
-			i, r := m.index, d.result(m.index)
-			if r.State.Ended() {
+			err := d.set(ctx, set)
+			if errors.Is(err, errApart) {
+				d.sideBySide(ctx, slices.Collect(slices.Chunk(set, 1)), stage)
 				return
 			}
-			err := errApart
-			if withSet := sets[m.Name]; withSet != nil {
-				err = withSet()
-				r = d.result(i)
+			for _, m := range set {
+				d.conclude(ctx, m.index, stage, err)
 			}
-			if errors.Is(err, errApart) {
-				err = d.one(ctx, i, m.Workload, m.probing, &r)
-			}
-			switch {
-			case ctx.Err() != nil:
-				r.State = api.DrillInterrupted
-			case err != nil:
-				if r.Error, r.Next = err.Error(), errs.NextOf(err); r.State == api.DrillRunning && base.Unsure(err) {
-					r.State = api.DrillInterrupted
-					break
-				}
-				r.State = api.DrillFailed
-			case r.FilesOnly:
-				r.State = api.DrillSkipped
-			case r.Error != "":
-				r.State = api.DrillFailed
-			case stage != nil && r.Answered > stage.Limit():
-				r.State, r.Next = api.DrillFailed, "give the group more time: within"
-				r.Error = fmt.Sprintf("it answers after %s, and group %s has %s", r.Answered, stage.Name, stage.Limit())
-			default:
-				r.State = api.DrillPassed
-			}
-			r.Waits = ""
-			d.say(i, r)
 		})
 	}
 	work.Wait()
+}
+
+// conclude reports the final result of the workload at index i. err is how the drill of its set has ended.
+func (d *drill) conclude(ctx context.Context, i int, stage *api.Group, err error) {
+	r := d.result(i)
+	switch {
+	case ctx.Err() != nil:
+		r.State = api.DrillInterrupted
+	case err != nil:
+		r.Error, r.Next = err.Error(), errs.NextOf(err)
+		if r.State == api.DrillRunning && base.Unsure(err) {
+			r.State = api.DrillInterrupted
+			break
+		}
+		r.State = api.DrillFailed
+	case r.FilesOnly:
+		r.State = api.DrillSkipped
+	case r.Error != "":
+		r.State = api.DrillFailed
+	case stage != nil && r.Answered > stage.Limit():
+		r.State, r.Next = api.DrillFailed, "give the group more time: within"
+		r.Error = fmt.Sprintf("it answers after %s, and group %s has %s", r.Answered, stage.Name, stage.Limit())
+	default:
+		r.State = api.DrillPassed
+	}
+	r.Waits = ""
+	d.say(i, r)
 }
 
 // result returns the current result of the workload at index i.
@@ -283,52 +289,22 @@ func (d *drill) say(i int, r api.DrillResult) {
 	}
 }
 
-// one drills one workload: it chooses the point as a recovery would, waits for capacity on its host, and has it restored
-// there. If that host has no point to use by then, it chooses again.
-func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing, r *api.DrillResult) error {
-	for tries := 1; ; tries++ {
-		point, err := d.awaitPoint(ctx, i, w, *r)
-		if err != nil {
-			return err
-		}
-		if err = d.at(ctx, i, w, point, p, r); !errors.Is(err, errChoiceOutdated) || tries == pointTries {
-			return err
-		}
-	}
-}
-
 // awaitPoint chooses a workload's point. It waits hostWithin for hosts that do not answer, whose workers may be restarting.
-func (d *drill) awaitPoint(ctx context.Context, i int, w record.Workload, r api.DrillResult) (api.Point, error) {
+func (d *drill) awaitPoint(ctx context.Context, m member) (api.Point, error) {
+	r := d.result(m.index)
 	for since := time.Now(); ; {
-		point, err := d.choose(ctx, w, d.req.To)
+		point, err := d.choose(ctx, m.Workload, d.req.To)
 		if err == nil || errs.KindOf(err) != errs.Unavailable || time.Since(since) > hostWithin {
 			return point, err
 		}
 		if r.Waits != err.Error() {
 			r.Waits = err.Error()
-			d.say(i, r)
+			d.say(m.index, r)
 		}
 		if !wait.Sleep(ctx, capacityPoll) {
 			return point, ctx.Err()
 		}
 	}
-}
-
-var errChoiceOutdated = errors.New("its restore points have changed")
-
-// at drills a workload on the host of a point.
-func (d *drill) at(ctx context.Context, i int, w record.Workload, point api.Point, p api.Probing, r *api.DrillResult) error {
-	r.Host = point.Host
-	leave, err := d.awaitCapacity(ctx, i, d.recovery.PointNeed(w, point), *r)
-	if err != nil {
-		return err
-	}
-	defer leave()
-	r.State = api.DrillRunning
-	d.say(i, *r)
-	r.DrillReport, err = d.restore(ctx, w, point.Host, p)
-	r.Workload, r.Host = w.Name, point.Host
-	return err
 }
 
 // choose returns the restore point that a recovery would use. It skips points on the workload's own host, which would
@@ -349,11 +325,10 @@ func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.P
 	return elsewhere, nil
 }
 
-// awaitCapacity waits until r.Host has need bytes for a drill. It waits without limit while other drills run there,
-// and otherwise for capacityWithin.
-func (d *drill) awaitCapacity(
-	ctx context.Context, i int, need int64, r api.DrillResult,
-) (leave func(), err error) {
+// awaitCapacity waits until the host of the result at index i has need bytes for a drill. It waits without limit while
+// other drills run there, and otherwise for capacityWithin.
+func (d *drill) awaitCapacity(ctx context.Context, i int, need int64) (leave func(), err error) {
+	r := d.result(i)
 	poll := time.NewTicker(capacityPoll)
 	defer poll.Stop()
 	for since := time.Now(); ; {
@@ -379,37 +354,6 @@ func (d *drill) awaitCapacity(
 		case <-poll.C:
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		}
-	}
-}
-
-// restore tells a host to drill a workload. If a newer point replaces the chosen one before the host has begun, restore
-// tries again with the newer point.
-func (d *drill) restore(
-	ctx context.Context, w record.Workload, host string, p api.Probing,
-) (report workerapi.DrillReport, err error) {
-	ctx, cancel := context.WithTimeout(ctx, restoreIn+p.Within)
-	defer cancel()
-	for tries := 1; ; tries++ {
-		worker, err := d.fleet.Awake(host)
-		if err != nil {
-			return report, err
-		}
-		point, err := d.choose(ctx, w, host)
-		if err != nil {
-			return report, errs.New(errs.KindOf(err), "%w: %w", errChoiceOutdated, err).WithNext("try again")
-		}
-		now, err := d.node.Workload(w.Name) // its points may have got their key since the drill began
-		if err != nil {
-			return report, err
-		}
-		report, err = worker.Drill(ctx, w.Name,
-			workerapi.DrillRequest{Dir: point.Dir, Probes: p.Probes, Within: p.Within, Key: now.PointsKey})
-		if err == nil || errs.KindOf(err) != errs.Conflict || tries == pointTries {
-			return report, err
-		}
-		if !wait.Sleep(ctx, capacityPoll) {
-			return report, ctx.Err()
 		}
 	}
 }

@@ -3,8 +3,8 @@ package drills
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
-	"sync"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
@@ -23,6 +23,9 @@ type member struct {
 // errApart means that members have to be drilled one by one: their points are on different hosts.
 var errApart = errors.New("the members of the set cannot be drilled together")
 
+// errChoiceOutdated means that the chosen host no longer has a point to use.
+var errChoiceOutdated = errors.New("its restore points have changed")
+
 // withSets returns the workloads, followed by the members of their sets that would be recovered with them.
 func (ds *Drills) withSets(named []record.Workload) []record.Workload {
 	all := slices.Clone(named)
@@ -39,103 +42,132 @@ func (ds *Drills) withSets(named []record.Workload) []record.Workload {
 	return all
 }
 
-// bySet returns, for each workload that is drilled with others of its set, a function that drills them all, once.
-func (d *drill) bySet(ctx context.Context, all []member) map[string]func() error {
-	sets := map[[2]string][]member{} // by name and host
+// bySet groups the workloads that are drilled together, and leaves out those that are skipped. A lone one is a set of one.
+func (d *drill) bySet(ctx context.Context, all []member) (sets [][]member) {
+	named := map[[2]string][]member{} // by name and host
 	for _, m := range all {
-		if key := [2]string{m.SetName(), m.Owner}; key[0] != "" && noDrill(m.Workload) == "" && !d.hasFilesOnly(ctx, m.Workload) {
-			sets[key] = append(sets[key], m)
+		switch {
+		case d.result(m.index).State.Ended():
+		case m.SetName() == "" || d.hasFilesOnly(ctx, m.Workload):
+			sets = append(sets, []member{m})
+		default:
+			key := [2]string{m.SetName(), m.Owner}
+			named[key] = append(named[key], m)
 		}
 	}
-	drills := map[string]func() error{}
-	for _, set := range sets {
-		once := sync.OnceValue(func() error { return d.set(ctx, set) })
-		for i := 0; i < len(set) && len(set) > 1; i++ {
-			drills[set[i].Name] = once
-		}
-	}
-	return drills
+	return slices.AppendSeq(sets, maps.Values(named))
 }
 
-// set drills the members of a set on one host, and stores their reports in their results.
+// set drills the members of a set, and stores their reports in their results. It chooses the first one's point as a
+// recovery would, waits for capacity on its host, and has all restored there. If that host has no point to use by then, it
+// chooses again.
 func (d *drill) set(ctx context.Context, set []member) error {
-	first := set[0]
-	r := d.result(first.index)
-	point, err := d.awaitPoint(ctx, first.index, first.Workload, r)
-	if err != nil {
-		return err
-	}
-	r.Host = point.Host
-	_, need, err := d.requestFor(ctx, set, r.Host)
-	if err != nil {
-		return errApart
-	}
-	leave, err := d.awaitCapacity(ctx, first.index, need, r)
-	if err != nil {
-		return err
-	}
-	defer leave()
-	for _, m := range set {
-		now := d.result(m.index)
-		now.Host, now.State, now.Waits = r.Host, api.DrillRunning, ""
-		d.say(m.index, now)
-	}
-	for tries := 1; ; tries++ { // newer points may replace the chosen ones
-		switch reports, err := d.restoreSet(ctx, set, r.Host); {
-		case err == nil:
-			d.store(set, reports)
-			return nil
-		case errs.KindOf(err) != errs.Conflict || tries == pointTries || !wait.Sleep(ctx, capacityPoll):
+	for tries := 1; ; tries++ {
+		point, err := d.awaitPoint(ctx, set[0])
+		if err != nil {
+			return err
+		}
+		err = d.at(ctx, set, point)
+		if !errors.Is(err, errChoiceOutdated) || tries == pointTries {
 			return err
 		}
 	}
 }
 
-// store puts the members' reports into their results.
-func (d *drill) store(set []member, reports []workerapi.DrillReport) {
+// at drills a set on the host of its first member's point.
+func (d *drill) at(ctx context.Context, set []member, first api.Point) error {
+	need := d.recovery.PointNeed(set[0].Workload, first)
+	for _, m := range set[1:] {
+		point, err := d.choose(ctx, m.Workload, first.Host)
+		if err != nil {
+			return errApart
+		}
+		need += d.recovery.PointNeed(m.Workload, point)
+	}
+	for _, m := range set {
+		d.store(m, first.Host, workerapi.DrillReport{})
+	}
+	leave, err := d.awaitCapacity(ctx, set[0].index, need)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	for _, m := range set {
+		r := d.result(m.index)
+		r.State, r.Waits = api.DrillRunning, ""
+		d.say(m.index, r)
+	}
+	reports, err := d.restore(ctx, set, first.Host)
+	if err != nil {
+		return err
+	}
+	for i, m := range set {
+		d.store(m, first.Host, reports[i])
+	}
+	return nil
+}
+
+// store puts a member's host and report into its result, without telling the caller.
+func (d *drill) store(m member, host string, report workerapi.DrillReport) {
+	report.Workload, report.Host = m.Name, host
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i, m := range set {
-		r := &d.now.Results[m.index]
-		reports[i].Workload, reports[i].Host = r.Workload, r.Host
-		r.DrillReport = reports[i]
+	d.now.Results[m.index].DrillReport = report
+}
+
+// restore tells a host to drill a set, and returns a report for each member. If a newer point replaces a chosen one before
+// the host has begun, restore tries again with the newer point.
+func (d *drill) restore(ctx context.Context, set []member, host string) ([]workerapi.DrillReport, error) {
+	limit := restoreIn
+	for _, m := range set {
+		limit += m.probing.Within
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for tries := 1; ; tries++ {
+		worker, err := d.fleet.Awake(host)
+		if err != nil {
+			return nil, err
+		}
+		members, err := d.requestsFor(ctx, set, host)
+		if err != nil {
+			return nil, err
+		}
+		reports, err := drillOn(ctx, worker, members)
+		if err == nil && len(reports) != len(set) {
+			return nil, errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(reports), len(set))
+		}
+		if err == nil || errs.KindOf(err) != errs.Conflict || tries == pointTries {
+			return reports, err
+		}
+		if !wait.Sleep(ctx, capacityPoll) {
+			return nil, ctx.Err()
+		}
 	}
 }
 
-// requestFor chooses the members' points on a host. It returns the request for their drill, and the memory that it needs.
-func (d *drill) requestFor(ctx context.Context, set []member, host string) (req workerapi.SetDrill, need int64, _ error) {
+// requestsFor chooses the members' points on a host, and returns the requests for their drill.
+func (d *drill) requestsFor(ctx context.Context, set []member, host string) (all []workerapi.MemberDrill, _ error) {
 	for _, m := range set {
 		point, err := d.choose(ctx, m.Workload, host)
 		if err != nil {
-			return req, 0, err
+			return nil, errs.New(errs.KindOf(err), "%w: %w", errChoiceOutdated, err).WithNext("try again")
 		}
 		now, err := d.node.Workload(m.Name) // its points may have got their key since the drill began
 		if err != nil {
-			return req, 0, err
+			return nil, err
 		}
-		need += d.recovery.PointNeed(m.Workload, point)
-		req.Members = append(req.Members, workerapi.MemberDrill{
-			Name: m.Name, DrillRequest: workerapi.DrillRequest{Dir: point.Dir, Probes: m.probing.Probes, Within: m.probing.Within, Key: now.PointsKey},
-		})
+		req := workerapi.DrillRequest{Dir: point.Dir, Probes: m.probing.Probes, Within: m.probing.Within, Key: now.PointsKey}
+		all = append(all, workerapi.MemberDrill{Name: m.Name, DrillRequest: req})
 	}
-	return req, need, nil
+	return all, nil
 }
 
-// restoreSet tells a host to drill a set, and returns a report for each member.
-func (d *drill) restoreSet(ctx context.Context, set []member, host string) ([]workerapi.DrillReport, error) {
-	ctx, cancel := context.WithTimeout(ctx, restoreIn+api.MaxWithin)
-	defer cancel()
-	worker, err := d.fleet.Awake(host)
-	if err != nil {
-		return nil, err
+// drillOn makes the call that drills members. A lone copy has no others to reach, so it needs no joint restore.
+func drillOn(ctx context.Context, worker workerapi.Calls, members []workerapi.MemberDrill) ([]workerapi.DrillReport, error) {
+	if len(members) > 1 {
+		return worker.DrillSet(ctx, workerapi.SetDrill{Members: members})
 	}
-	req, _, err := d.requestFor(ctx, set, host)
-	if err != nil {
-		return nil, err
-	}
-	reports, err := worker.DrillSet(ctx, req)
-	if err == nil && len(reports) != len(set) {
-		err = errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(reports), len(set))
-	}
-	return reports, err
+	report, err := worker.Drill(ctx, members[0].Name, members[0].DrillRequest)
+	return []workerapi.DrillReport{report}, err
 }
