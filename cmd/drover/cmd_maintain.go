@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
@@ -185,44 +185,36 @@ func (a *app) steeringMaintenance(p page, how api.Steering) *cobra.Command {
 
 // followMaintenance shows a maintenance until it has ended, or, with untilWindow, until it waits for its window.
 func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, untilWindow bool) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Maintenance) error) error {
-		return c.WatchMaintenance(ctx, name, f)
-	})
 	var last api.Maintenance
 	said := warned{}
-	for {
-		select {
-		case e := <-events:
-			if e.note != "" {
-				a.Say("%s", e.note)
-				continue
-			}
-			e.value.Warnings = said.sayNew(a, e.value.Warnings)
-			if last = e.value; !a.json && last.Ended.IsZero() && len(last.Reasons) == 0 {
-				continue // the leader is between two steps
-			}
-			if err := a.Update(render.Maintenance(last)); err != nil {
-				return err
-			}
-			if untilWindow && reason.Find(last.Reasons, reason.WaitsToStart).Code != "" {
-				return a.Conclude(render.Maintenance(last))
-			}
-		case err := <-ended:
-			if ctx.Err() != nil {
-				return errs.New(errs.Failed, "stopped watching: maintenance %s goes on in the cluster", name).
-					WithNext("drover watch maintenance/%s", name)
-			}
-			if err != nil {
-				return err
-			}
-			if err := a.Conclude(render.Maintenance(last)); err != nil {
-				return err
-			}
-			return maintenanceOutcome(last)
+	waitsForWindow := errors.New("it waits for its window")
+	err := a.watcher(c).WatchMaintenance(ctx, name, func(m api.Maintenance) error {
+		last = m
+		last.Warnings = said.sayNew(a, last.Warnings)
+		if !a.json && last.Ended.IsZero() && len(last.Reasons) == 0 {
+			return nil // the leader is between two steps
 		}
+		if err := a.Update(render.Maintenance(last)); err != nil {
+			return err
+		}
+		if untilWindow && reason.Find(last.Reasons, reason.WaitsToStart).Code != "" {
+			return waitsForWindow
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, waitsForWindow):
+		return a.Conclude(render.Maintenance(last))
+	case ctx.Err() != nil:
+		return errs.New(errs.Failed, "stopped watching: maintenance %s goes on in the cluster", name).
+			WithNext("drover watch maintenance/%s", name)
+	case err != nil:
+		return err
 	}
+	if err := a.Conclude(render.Maintenance(last)); err != nil {
+		return err
+	}
+	return maintenanceOutcome(last)
 }
 
 // maintenanceOutcome returns an error if a maintenance ended without completing.

@@ -181,23 +181,24 @@ func outcome(m api.Migration) error {
 	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, cmp.Or(m.Reason, "no reason was recorded")).WithNext("%s", next)
 }
 
-// event is something a watcher has seen: a value, or a note about the watching itself.
-type event[T any] struct {
-	value T
-	note  string
-}
-
-func watchMigration(ctx context.Context, c *cluster, id migration.ID) (<-chan event[api.Migration], <-chan error) {
-	return watch(ctx, c, func(c *client.Client, f func(api.Migration) error) error { return c.WatchMigration(ctx, id, f) })
-}
-
 // lostNote tells the user that a watch has lost its coordinator.
 const lostNote = "lost the coordinator; what is under way goes on, asking the others"
 
-// watch runs one of the client's watches in the background. It returns a channel of its events and one for its result.
-func watch[T any](ctx context.Context, c *cluster, run func(*client.Client, func(T) error) error) (<-chan event[T], <-chan error) {
-	events, ended := make(chan event[T]), make(chan error, 1)
-	send := func(e event[T]) error {
+// watcher returns a client whose watches tell the user when they lose their coordinator.
+func (a *app) watcher(c *cluster) *client.Client {
+	return c.onLost(func() { a.Say("%s", lostNote) })
+}
+
+// event is something a watcher has seen: a migration's state, or a note about the watching itself.
+type event struct {
+	value api.Migration
+	note  string
+}
+
+// watchMigration watches a migration in the background. It returns a channel of its events and one for its result.
+func watchMigration(ctx context.Context, c *cluster, id migration.ID) (<-chan event, <-chan error) {
+	events, ended := make(chan event), make(chan error, 1)
+	send := func(e event) error {
 		select {
 		case events <- e:
 			return nil
@@ -205,7 +206,9 @@ func watch[T any](ctx context.Context, c *cluster, run func(*client.Client, func
 			return ctx.Err()
 		}
 	}
-	noting := c.onLost(func() { _ = send(event[T]{note: lostNote}) }) // the watch sees the end of ctx itself
-	go func() { ended <- run(noting, func(v T) error { return send(event[T]{value: v}) }) }()
+	noting := c.onLost(func() { _ = send(event{note: lostNote}) }) // the watch sees the end of ctx itself
+	go func() {
+		ended <- noting.WatchMigration(ctx, id, func(m api.Migration) error { return send(event{value: m}) })
+	}()
 	return events, ended
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
@@ -21,36 +20,25 @@ func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 	if !a.json && !a.verbose {
 		last.Sets = setsByMember(ctx, c)
 	}
-	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Plan) error) error { return c.WatchPlan(ctx, name, f) })
 	said := warned{}
-	for {
-		select {
-		case e := <-events:
-			if e.note != "" {
-				a.Say("%s", e.note)
-				continue
-			}
-			last.Plan = e.value
-			last.Warnings = said.sayNew(a, last.Warnings)
-			if err := a.Update(last.Progress()); err != nil {
-				return err
-			}
-		case err := <-ended:
-			if ctx.Err() != nil {
-				return errs.New(errs.Failed, "stopped watching: plan %s goes on in the cluster", name).WithNext("drover watch %s", name)
-			}
-			if err != nil {
-				return err
-			}
-			if !a.json {
-				last.Moves = finishedMoves(ctx, c, last.Plan)
-			}
-			if err := a.Conclude(last); err != nil {
-				return err
-			}
-			return planOutcome(last.Plan)
-		}
+	err := a.watcher(c).WatchPlan(ctx, name, func(p api.Plan) error {
+		last.Plan = p
+		last.Warnings = said.sayNew(a, last.Warnings)
+		return a.Update(last.Progress())
+	})
+	if ctx.Err() != nil {
+		return errs.New(errs.Failed, "stopped watching: plan %s goes on in the cluster", name).WithNext("drover watch %s", name)
 	}
+	if err != nil {
+		return err
+	}
+	if !a.json {
+		last.Moves = finishedMoves(ctx, c, last.Plan)
+	}
+	if err := a.Conclude(last); err != nil {
+		return err
+	}
+	return planOutcome(last.Plan)
 }
 
 // planOutcome returns nil if a plan moved everything or was cancelled on request, and an error otherwise.

@@ -23,8 +23,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		refused = err
 		return f(followed{last: true})
 	}
-	noting := c.onLost(func() { a.Say(lostNote) })
-	err := client.Watch(ctx, noting, poll, func(p followed) bool { return p.last }, func(p followed) error {
+	err := client.Watch(ctx, a.watcher(c), poll, func(p followed) bool { return p.last }, func(p followed) error {
 		switch {
 		case p.last:
 			return nil
