@@ -362,7 +362,7 @@ func TestARebuildEndsTheOperationsOfTheOldRecord(t *testing.T) {
 		{Operation: api.Operation{ID: "op-1", State: api.OperationDone}},
 		{Operation: api.Operation{ID: "op-2", State: api.OperationRunning}, Work: &record.Work{Request: onShop(api.VerbStop)}},
 	}
-	if _, err := s.Rebuild("c1", record.Rebuilt{}, nil); err != nil || len(s.Operations) != 1 || s.Operations[0].ID != "op-1" {
+	if _, err := s.Rebuild("c1", record.Rebuilt{}, record.Findings{}); err != nil || len(s.Operations) != 1 || s.Operations[0].ID != "op-1" {
 		t.Errorf("%v: %+v", err, s.Operations)
 	}
 }

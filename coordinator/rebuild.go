@@ -162,7 +162,7 @@ func (r *rebuild) apply(s *record.State, how record.Rebuilt, surveys map[string]
 		}
 		s.Hosts[name] = h
 	}
-	return s.RebuildWith(r.self, how, record.Findings{Surveys: surveys, Unwrapped: unwrap(r.RecoveryKey, surveys), Stale: r.stale})
+	return s.Rebuild(r.self, how, record.Findings{Surveys: surveys, Unwrapped: unwrap(r.RecoveryKey, surveys), Stale: r.stale})
 }
 
 // ask makes a call to a machine. silent says that nothing has answered.

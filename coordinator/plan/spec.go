@@ -173,8 +173,7 @@ func Pending(p api.Plan, now time.Time) bool {
 // Active reports whether Next may still have something to do for the plan. A cancelled one is active until its last
 // move ended.
 func Active(p api.Plan) bool {
-	switch p.State {
-	case api.PlanDone, api.PlanFailed, api.PlanCancelled:
+	if over(p) {
 		return slices.ContainsFunc(p.Items, func(i api.PlanResult) bool { return i.State == moving || i.State == waiting })
 	}
 	return true

@@ -61,13 +61,6 @@ type rebuilder struct {
 	branches map[string]time.Time
 }
 
-// Rebuild turns s into the record of a cluster with one coordinator. s may lack decisions, or contain some that were
-// never committed, so the hosts' surveys take precedence. Hosts without a survey are removed. It returns a
-// human-readable list of the changes. After an error s must be discarded.
-func (s *State) Rebuild(self string, how Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
-	return s.RebuildWith(self, how, Findings{Surveys: surveys})
-}
-
 // Findings are what a rebuild has learnt from the hosts.
 type Findings struct {
 	Surveys   map[string]workerapi.Survey // by host
@@ -77,8 +70,10 @@ type Findings struct {
 	Stale bool
 }
 
-// RebuildWith is like Rebuild, but also takes decrypted keys, and can start from an old backup; see Findings.
-func (s *State) RebuildWith(self string, how Rebuilt, found Findings) ([]string, error) {
+// Rebuild turns s into the record of a cluster with one coordinator. s may lack decisions, or contain some that were
+// never committed, so the hosts' surveys take precedence. Hosts without a survey are removed. It returns a
+// human-readable list of the changes. After an error s must be discarded.
+func (s *State) Rebuild(self string, how Rebuilt, found Findings) ([]string, error) {
 	s.Index += skippedIndexes
 	s.Format = max(s.Format, protocol.Previous) // no older coordinator is left
 	surveys := found.Surveys

@@ -61,7 +61,7 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 			if surveys["a"] = surveyed(migration.Source, c.a, shared); c.b != "off" {
 				surveys["b"] = surveyed(migration.Target, c.b, shared)
 			}
-			_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"b", "c"}}, surveys)
+			_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"b", "c"}}, Findings{Surveys: surveys})
 			w := b.Workloads["w"]
 			got, phase := fmt.Sprintf("%s %d %s", w.Owner, w.Epoch, w.Life), b.Migrations[w.Migration].Phase
 			if err != nil || got != c.want || phase != c.phase || b.Migrations[w.Migration].Reconstructed() != (phase != "") {
@@ -81,7 +81,7 @@ func TestARebuildDoesNotPutAMoveOnProbationAgain(t *testing.T) {
 			"a": surveyed(migration.Source, "lost 1 failed commit", false), "b": surveyed(migration.Target, "lost 2 failed commit", false),
 		}
 		delete(surveys, off[0])
-		_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: off}, surveys)
+		_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: off}, Findings{Surveys: surveys})
 		if m := b.Migrations["m"]; err != nil || !m.ProbationOver || b.Workloads["w"].Owner != "b" {
 			t.Errorf("with %v off, a RECLAIM can take back what the target has written: %+v, %v", off, m, err)
 		}
@@ -104,7 +104,7 @@ func TestARebuildTrustsNoLeaseAndNoHeldOutput(t *testing.T) {
 		OutputHold{Name: "w", Epoch: 1, Hosts: []string{"b"}})
 	before := b.Workloads["w"].Lease.ID
 	b.do(LeaseConfirm{Name: "w", ID: before})
-	_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": surveyed(migration.Source, "running 1", false)})
+	_, err := b.Rebuild("c1", Rebuilt{}, Findings{Surveys: map[string]workerapi.Survey{"a": surveyed(migration.Source, "running 1", false)}})
 	if w := b.Workloads["w"]; err != nil || w.Output != nil || w.Lease.Confirmed || w.Lease.ID <= before {
 		t.Errorf("got %+v, %+v, %v", w.Output, w.Lease, err)
 	}
@@ -113,7 +113,7 @@ func TestARebuildTrustsNoLeaseAndNoHeldOutput(t *testing.T) {
 func TestARebuildDoubtsTheFilesOfAnOwnerThatItHasNotFound(t *testing.T) {
 	for has, want := range map[string]bool{"": true, "lost 1": false, "running 1": false} {
 		b := settled(t).do(Format{To: 4})
-		_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": surveyed(migration.Source, has, false)})
+		_, err := b.Rebuild("c1", Rebuilt{}, Findings{Surveys: map[string]workerapi.Survey{"a": surveyed(migration.Source, has, false)}})
 		if got := b.Workloads["w"].FilesUnsure; err != nil || got != want {
 			t.Errorf("its owner has %q: %t, %v", has, got, err)
 		}
@@ -140,7 +140,7 @@ func TestARebuildTakesHowAWorkloadHasEndedFromItsOwner(t *testing.T) {
 	} {
 		b := settled(t).do(Format{To: 4}, WorkloadExited{Name: "w", Epoch: 1, At: at, End: &stop})
 		st := workload.Status{Name: "w", Spec: spec("w"), Epoch: 1, State: c.state, End: c.said}
-		_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": {Workloads: []workload.Status{st}}})
+		_, err := b.Rebuild("c1", Rebuilt{}, Findings{Surveys: map[string]workerapi.Survey{"a": {Workloads: []workload.Status{st}}}})
 		if got := b.Workloads["w"].End; err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: its end is %v, want %v: %v", what, got, c.want, err)
 		}

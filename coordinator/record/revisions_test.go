@@ -38,7 +38,7 @@ func treeOf(s workload.Spec, state workload.State, epoch migration.Epoch) worker
 func (b *book) restoreWith(t *testing.T, onA, onB workerapi.Survey) string {
 	t.Helper()
 	how := Rebuilt{Generation: b.Generation() + 1, Time: epochZero, Off: []string{"x"}}
-	notes, err := b.RebuildWith("c1", how, Findings{Surveys: map[string]workerapi.Survey{"a": onA, "b": onB}, Stale: true})
+	notes, err := b.Rebuild("c1", how, Findings{Surveys: map[string]workerapi.Survey{"a": onA, "b": onB}, Stale: true})
 	if err != nil {
 		t.Fatal(err)
 	}

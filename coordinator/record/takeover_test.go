@@ -82,7 +82,7 @@ func TestACopyIsNoNewerForARaisedEpoch(t *testing.T) {
 		w := taken.Workload
 		if c.was.Name = "db"; c.was.Owner != "" {
 			s.put(c.was)
-			_, err = s.Rebuild("c1", Rebuilt{}, surveys)
+			_, err = s.Rebuild("c1", Rebuilt{}, Findings{Surveys: surveys})
 			w = s.Workloads["db"]
 		}
 		if err != nil || w.Owner != c.want.Owner || w.Life != c.want.Life || w.Epoch != c.want.Epoch {
@@ -97,7 +97,7 @@ func TestABackupLosesNoWorkloadThatHasGoneToAHostThatItLacks(t *testing.T) {
 		s.Format, s.Hosts = protocol.Current, map[string]Host{"a": {Name: "a"}, "b": {Name: "b"}}
 		s.put(Workload{Name: "db", Owner: "a", Epoch: 1, Life: Started, Protection: &api.Protection{Every: time.Minute, Copies: 1, Lease: time.Minute}})
 		surveys := map[string]workerapi.Survey{"a": {}, "b": surveyOfPoints(2, "x")}
-		_, err := s.RebuildWith("c1", Rebuilt{Off: off}, Findings{Surveys: surveys, Stale: true})
+		_, err := s.Rebuild("c1", Rebuilt{Off: off}, Findings{Surveys: surveys, Stale: true})
 		return s.Workloads["db"], err
 	}
 	if _, err := restore(); errs.KindOf(err) != errs.Refused {

@@ -2,8 +2,6 @@
 package sets
 
 import (
-	"maps"
-	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -14,23 +12,18 @@ import (
 // PartlyProtected returns a problem for each set of which a recovery, or an automatic one, would bring back only some of
 // the living members.
 func PartlyProtected(s *record.State) (all []api.Problem) {
-	sets := map[string][]record.Workload{}
-	for _, w := range s.Workloads {
-		if set := w.SetName(); set != "" && !w.Ended() {
-			sets[set] = append(sets[set], w)
-		}
-	}
-	for _, set := range slices.Sorted(maps.Keys(sets)) {
+	for _, set := range s.Sets() {
+		living := set.Living()
 		what := "protected"
-		have, lack := split(sets[set], func(w record.Workload) bool { return w.Protection != nil })
+		have, lack := split(living, func(w record.Workload) bool { return w.Protection != nil })
 		if len(lack) == 0 {
 			what = "recovered automatically"
-			have, lack = split(sets[set], record.Workload.Auto)
+			have, lack = split(living, record.Workload.Auto)
 		}
 		if len(have) > 0 && len(lack) > 0 {
 			all = append(all, api.Problem{
 				Subject: api.Subject{Kind: api.KindWorkload, Name: have[0]}, Severity: api.HealthWarning,
-				Reason: reason.New(reason.SetUnprotected, "set %s is %s only in part: %s, but not %s", set, what, strings.Join(have, ", "), strings.Join(lack, ", ")).
+				Reason: reason.New(reason.SetUnprotected, "set %s is %s only in part: %s, but not %s", set.Name, what, strings.Join(have, ", "), strings.Join(lack, ", ")).
 					WithCommand("drover protect %s", have[0]),
 			})
 		}
@@ -38,7 +31,7 @@ func PartlyProtected(s *record.State) (all []api.Problem) {
 	return all
 }
 
-// split returns the sorted names of the members that pass a test, and of the others.
+// split returns the names of the members that pass a test, and of the others.
 func split(members []record.Workload, test func(record.Workload) bool) (pass, fail []string) {
 	for _, w := range members {
 		if test(w) {
@@ -47,7 +40,5 @@ func split(members []record.Workload, test func(record.Workload) bool) (pass, fa
 			fail = append(fail, w.Name)
 		}
 	}
-	slices.Sort(pass)
-	slices.Sort(fail)
 	return pass, fail
 }

@@ -37,7 +37,7 @@ func TestASetThatWouldComeBackInPartIsAProblem(t *testing.T) {
 			for name, p := range map[string]*api.Protection{"a": a, "b": b} {
 				s.Workloads[name] = record.Workload{Name: name, Life: record.Started, Protection: p, Labels: labels.Set{api.SetLabel: "site"}}
 			}
-			if got := PartlyProtected(s); (len(got) == 0) != (a == b) {
+			if got := PartlyProtected(indexed(t, s)); (len(got) == 0) != (a == b) {
 				t.Errorf("%+v and %+v: %v", a, b, got)
 			}
 		}

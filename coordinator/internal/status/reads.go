@@ -170,8 +170,8 @@ func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
 // howToSpread returns the advice for members of a group that share a failure domain. places has the members of each.
 func howToSpread(s *record.State, g api.WorkloadGroup, places map[string][]string, names []string) string {
 	remove := "drover group set " + g.Name + " --remove " + names[1]
-	if set := s.Workloads[names[0]].SetName(); set != "" && set == s.Workloads[names[1]].SetName() {
-		return "set " + set + " moves as one, so keep only one of its members in the group: " + remove
+	if first := s.Workloads[names[0]]; first.InSetWith(s.Workloads[names[1]]) {
+		return "set " + first.SetName() + " moves as one, so keep only one of its members in the group: " + remove
 	}
 	for name, h := range s.Hosts {
 		if place := g.Domain(name, h.Labels); place != "" && len(places[place])+1 < len(names) {
