@@ -121,7 +121,11 @@ var slowTests = testList{
 		"TestHeldOutputGoesOnAfterAnOldKeeper",
 		"TestKeepersOfOldReleases",
 	},
-	"testenv/e2e/watching": {"TestThePageFinishesWhatItStarts", "TestThePageTakesAWorkloadThroughItsLife"},
+	"testenv/e2e/watching": {
+		"TestThePageAdoptsMovesAndMaintainsASetOfUnits",
+		"TestThePageFinishesWhatItStarts",
+		"TestThePageTakesAWorkloadThroughItsLife",
+	},
 	"testenv/install": {
 		"TestTheManualLeadsOutOfDrover",
 		"TestTheManualLeadsThroughPatchDay",

@@ -329,3 +329,14 @@ func TestTheMoveOfASetHasOnePause(t *testing.T) {
 	d.open("migration/m-1")
 	d.says("paused for 900ms", "Pause 900 ms", "not: paused for 196ms", "with a restart: redis-11", "waiting for the rest of its set 20 ms")
 }
+
+func TestARecoveryIsOfferedOnlyForWhatIsDown(t *testing.T) {
+	p := &page{Control: true}
+	p.Totals.Protected = 1
+	for code, want := range map[string]int{reason.HostSilent: 1, reason.WorkloadLost: 1, reason.HostCordoned: 0} {
+		problem := api.Problem{Subject: api.Subject{Kind: api.KindWorkload, Name: "db"}, Severity: api.HealthError, Reason: reason.Reason{Code: code}}
+		if got := p.Remedy(problem); len(got) != want {
+			t.Errorf("%s has the buttons %v", code, got)
+		}
+	}
+}

@@ -84,3 +84,13 @@ func TestOnlyAHostWithAllPointsStandsForTheBucket(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesAreReadFromThePointThatTheWholeSetHas(t *testing.T) {
+	joint, apart := api.Point{Point: workerapi.Point{Number: 1}}, api.Point{Point: workerapi.Point{Number: 2, Apart: true}}
+	if got := newestToRead([]api.Point{apart, joint}); got.Number != 1 {
+		t.Errorf("of both it reads %+v", got)
+	}
+	if got := newestToRead([]api.Point{apart}); got.Number != 2 {
+		t.Errorf("without a joint one it reads %+v", got)
+	}
+}

@@ -78,7 +78,7 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 		}
 		return api.Point{}, errs.New(errs.NotFound, "%s has no intact restore point%s", w.Name, which).WithNext("drover list points %s", w.Name)
 	}
-	best := slices.MaxFunc(fit, func(p, q api.Point) int { return p.Compare(q.Point) })
+	best := newestToRead(fit)
 	if far, ok, _ := a.Better(ctx, w, best, c.Point, ""); ok { // reading an older point loses nothing
 		return far, nil
 	}
@@ -126,4 +126,13 @@ func isCurrent(w record.Workload, p api.Point) bool {
 func hasMissedPoints(w record.Workload, host string) bool {
 	s := w.Points.On(host)
 	return !s.Behind.IsZero() || !s.Until.IsZero()
+}
+
+// newestToRead returns the newest of some points that is not apart, or else the newest. To open a point that is apart, its
+// host may have to overwrite the last one that the whole set has.
+func newestToRead(all []api.Point) api.Point {
+	if shared := slices.DeleteFunc(slices.Clone(all), func(p api.Point) bool { return p.Apart }); len(shared) > 0 {
+		all = shared
+	}
+	return slices.MaxFunc(all, func(p, q api.Point) int { return p.Compare(q.Point) })
 }

@@ -116,7 +116,7 @@ func (v Workload) WriteText(w io.Writer) {
 		}
 		Fact(w, "copy", fmt.Sprintf("on %s, %s", left.Host, state))
 	}
-	if set := api.Workload(l).SetName(); set != "" {
+	if set := l.SetName(); set != "" {
 		Fact(w, "set", set+"; drover show set/"+set)
 	}
 	Fact(w, "labels", l.Labels.String())
