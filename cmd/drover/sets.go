@@ -16,7 +16,8 @@ import (
 // that is unknown stays as it is, so that the command's own call reports it.
 func (c *cluster) workloadName(ctx context.Context, name string, alone bool) (string, error) {
 	w, err := operation.FindMember(ctx, c, name, alone)
-	if err != nil && errs.KindOf(err) == errs.NotFound && !strings.HasPrefix(name, "set/") {
+	isMisusedSet := alone && errs.KindOf(err) == errs.Invalid
+	if err != nil && !isMisusedSet && !strings.HasPrefix(name, "set/") {
 		return name, nil
 	}
 	return w.Name, err

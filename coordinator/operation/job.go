@@ -120,7 +120,7 @@ func (j *job) resume() error {
 	}
 	for _, m := range j.work.Members {
 		isAnother := func(w api.Workload) bool { return !m.Created.IsZero() && !w.Created.Equal(m.Created) }
-		if _, is := j.changedSince(m, isAnother); is {
+		if j.changedSince(m, isAnother) {
 			return errChanged(m.Name, "created anew")
 		}
 	}

@@ -68,7 +68,7 @@ func start(ctx context.Context, j *job) error {
 		isStopped := func(w api.Workload) bool {
 			return w.Epoch != m.Epoch && w.Status.End != nil && w.Status.End.Cause == workload.StoppedBy && w.Status.End.At.After(j.summary().Began)
 		}
-		if _, is := j.changedSince(m, isStopped); is {
+		if j.changedSince(m, isStopped) {
 			return errChanged(m.Name, "stopped")
 		}
 		return j.step(ctx, func() error { return j.startMember(ctx, m.Name) })
@@ -97,7 +97,7 @@ func (j *job) startMember(ctx context.Context, name string) error {
 // stop stops each member before those that it needs.
 func stop(ctx context.Context, j *job) error {
 	for _, m := range slices.Backward(j.work.Members) {
-		if _, is := j.changedSince(m, func(w api.Workload) bool { return w.Epoch != m.Epoch && w.HasTree() }); is {
+		if j.changedSince(m, func(w api.Workload) bool { return w.Epoch != m.Epoch && w.HasTree() }) {
 			return errChanged(m.Name, "started or moved")
 		}
 		if err := j.step(ctx, func() error { return j.stopMember(ctx, m.Name) }); err != nil {

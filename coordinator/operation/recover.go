@@ -160,7 +160,7 @@ func (j *job) recoverMember(ctx context.Context, name string, o api.RecoverOptio
 	err = j.step(ctx, func() (err error) {
 		if i := slices.IndexFunc(j.work.Members, func(m record.Before) bool { return m.Name == name }); i >= 0 {
 			m := j.work.Members[i]
-			if _, is := j.changedSince(m, func(w api.Workload) bool { return w.Status.State != workload.Running && hasRunSince(m, w) }); is {
+			if j.changedSince(m, func(w api.Workload) bool { return w.Status.State != workload.Running && hasRunSince(m, w) }) {
 				return errs.New(errs.Refused, "%s has run since this recovery began under an earlier leader, so its files may be newer than its points", name).
 					WithNext("drover show %s says how it comes back", name)
 			}

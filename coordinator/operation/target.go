@@ -117,14 +117,14 @@ func (j *job) actOn(subject api.Subject, members ...api.Workload) {
 // isForSet reports whether the operation's subject is a named set.
 func (j *job) isForSet() bool { return j.summary().On.Kind == api.KindSet }
 
-// changedSince returns a member as it is now, if this leader continues the operation and finds that somebody has changed it
-// since the check. Steps that an earlier leader may have taken must not undo such a change.
-func (j *job) changedSince(m record.Before, differs func(api.Workload) bool) (api.Workload, bool) {
+// changedSince reports whether this leader continues the operation, and finds that somebody has changed a member since the
+// check. Steps that an earlier leader may have taken must not undo such a change.
+func (j *job) changedSince(m record.Before, differs func(api.Workload) bool) bool {
 	if !j.isContinued {
-		return api.Workload{}, false
+		return false
 	}
 	w, err := j.calls.Workload(j.lasting, m.Name)
-	return w, err == nil && differs(w)
+	return err == nil && differs(w)
 }
 
 func errChanged(name, how string) error {

@@ -30,7 +30,7 @@ func checkUnprotect(ctx context.Context, j *job) error {
 func unprotect(ctx context.Context, j *job) error {
 	for _, m := range j.work.Members {
 		isAnew := func(w api.Workload) bool { return w.Protection != nil && !w.Protection.Since.Equal(m.Protected) }
-		if _, is := j.changedSince(m, isAnew); is {
+		if j.changedSince(m, isAnew) {
 			return errChanged(m.Name, "protected anew")
 		}
 		err := j.step(ctx, func() error {
