@@ -124,14 +124,19 @@ type Rearmed struct {
 	Policy       ManagerPolicy
 	Exit         Exit // of the last main process, as the manager knows it
 	StartRefused bool // somebody, a boot or its policy tried to start the service while it was disarmed
+	// Unrecorded is the exit of a tree that has ended during the hand-over. Its TreeEnded is still to come.
+	Unrecorded Answer[Exit]
 }
 
 func (e Rearmed) next(s State) (State, Action) {
-	exit := s.Exit
+	exit, exited := s.Exit, s.Tree == workload.Exited
+	if e.Unrecorded.given {
+		exit, exited = e.Unrecorded.value, true
+	}
 	if !exit.Known {
 		exit = e.Exit
 	}
-	missedStart := s.HasEnded() && e.StartRefused || s.Tree == workload.Exited && e.Policy.Restarts(exit)
+	missedStart := (exited || s.HasEnded()) && e.StartRefused || exited && e.Policy.Restarts(exit)
 	s.StartDue = s.StartDue || s.Disarmed && missedStart
 	s.Service = Service{Pinned: s.Pinned}
 	return s, Save

@@ -230,3 +230,21 @@ func TestAMaintenanceDoesNotFailOverAWorkloadThatStays(t *testing.T) {
 	hosttest.Eventually(t, "it has its last order", func() bool { return askShop(t, s, "get", "orders") == "2" })
 	hosttest.Run(t, s.Alpha.Host, "test", "-e", "/srv/saver/saved")
 }
+
+// systemd takes a moved unit over with Restart=no, and reads the unit's own setting a moment later. The unit gate holds the
+// worker within that moment: it replaces the drop-in, which the worker reads before it removes it, by a FIFO.
+func TestACrashInTheHandOverToSystemdIsFollowedByARestart(t *testing.T) {
+	s := unitCluster(t)
+	const dropIn = "/etc/systemd/system/frail.service.d/zz-drover.conf"
+	for _, m := range s.Workers {
+		on(t, m, onlyUnit("frail", "[Unit]", "Wants=gate.service", "After=gate.service", "[Service]", "ExecStart=sleep infinity", "Restart=on-failure")+
+			onlyUnit("gate", "[Service]", "Type=oneshot", "ExecStart=-sh -c 'rm "+dropIn+" && mkfifo "+dropIn+"'"))
+	}
+	on(t, s.Alpha, "systemctl start frail")
+	s.Do(t, "adopt", "frail", "--unit", "frail", "--host", "alpha")
+	s.Do(t, "migrate", "frail", "--to", "beta", "--detach")
+	soon(t, s.Beta, "test -p "+dropIn)
+	on(t, s.Beta, "exec 3>"+dropIn+"; systemctl kill --signal KILL frail; until systemctl is-failed frail; do sleep 0.1; done")
+	soon(t, s.Beta, "systemctl is-active frail")
+	s.AwaitState(t, "frail", workload.Running)
+}

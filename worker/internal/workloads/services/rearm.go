@@ -72,11 +72,27 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 			return err
 		}
 	}
-	r.Apply(sc.Registry.Boot, restart.Rearmed{Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted})
+	r.Apply(sc.Registry.Boot, restart.Rearmed{
+		Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted, Unrecorded: sc.unrecordedExit(ctx, e, r),
+	})
 	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
 		r.Service = records.Service{}
 	}
 	return sc.Here.Store.Put(r)
+}
+
+// unrecordedExit returns the exit of r's tree if that has ended while e was locked, and no answer otherwise.
+func (sc *Controller) unrecordedExit(ctx context.Context, e *registry.Entry, r records.Record) (exit restart.Answer[restart.Exit]) {
+	if !r.Alive() || !resources.GonePid(r.Pid) && resources.SameProcess(r.Pid, r.Birth) {
+		return exit
+	}
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	s, err := sc.Keepers.AwaitEnd(ctx, e, r.Pid, r.Birth)
+	if err != nil { // only its first thread has ended
+		return exit
+	}
+	return restart.Is(restart.Exit{Known: s.Known, Code: s.Code, Signal: s.Signal})
 }
 
 // handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
