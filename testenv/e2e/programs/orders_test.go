@@ -4,8 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"drover/client"
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	"drover/testenv/internal/fixture"
 )
 
 func TestOrdersKillNoUnitAndNoticeAFailedStart(t *testing.T) {
@@ -15,6 +18,9 @@ func TestOrdersKillNoUnitAndNoticeAFailedStart(t *testing.T) {
 		onlyUnit("asked", "[Service]", "ExecStart=/opt/moody /opt/moods/asked", "ExecStop=true", "TimeoutStopSec=1")+
 		onlyUnit("wrapped", "[Service]", "ExecStart=sh -c '/opt/moody /opt/moods/wrapped; true'", "TimeoutStopSec=1")+
 		onlyUnit("picky", "[Service]", "ExecStart=sh -c 'test ! -e /opt/moods/mistake && exec sleep infinity'")+
+		onlyUnit("store", "[Service]", "ExecStart=sleep infinity", logs)+
+		onlyUnit("flushes", "[Unit]", "After=store.service", "[Service]", "ExecStart=sleep infinity",
+			"ExecStop=sh -c 'until test -e /opt/moods/flushed; do sleep 0.1; done; systemctl is-active store && kill -0 $MAINPID'", logs)+
 		onlyUnit("back", "[Service]", "ExecStart=sleep infinity", logs)+
 		onlyUnit("bound", "[Unit]", "BindsTo=back.service", "After=back.service", "[Service]", "ExecStart=sleep infinity")+
 		onlyUnit("front", "[Unit]", "Requires=back.service", "After=back.service", "[Service]", "ExecStart=sleep infinity", logs))
@@ -63,5 +69,23 @@ func TestOrdersKillNoUnitAndNoticeAFailedStart(t *testing.T) {
 			t.Errorf("systemd has done:\n%s", got)
 		}
 		soon(t, s.Alpha, "systemctl is-active bound")
+	})
+	t.Run("also if the leader dies while the first one stops", func(t *testing.T) {
+		adopt(t, "store")
+		adopt(t, "flushes")
+		s.Do(t, "label", "service", "store", "flushes", "drover/set=pair")
+		on(t, s.Alpha, "rm /opt/moods/order")
+		id := fixture.Read(t, s, fixture.Of((*client.Client).Submit, api.OperationRequest{Verb: api.VerbRestart, Target: "set/pair"})).ID
+		soon(t, s.Alpha, "test -e /etc/systemd/system/store.service.d/zz-drover.conf && systemctl is-active flushes | grep deactivating")
+		fixture.Check(t, s.Coordinators[0].Restart(t.Context()))
+		operation := fixture.Of((*client.Client).Operation, id)
+		fixture.Await(t, s, "the next leader has given its orders", operation, func(o api.Operation) bool { return o.Continued > 0 && len(o.Reports) >= 2 })
+		on(t, s.Alpha, "touch /opt/moods/flushed")
+		if o := fixture.Await(t, s, "it has ended", operation, api.Operation.HasEnded); o.Failure != nil {
+			t.Errorf("it has failed: %+v", o.Failure)
+		}
+		if got := on(t, s.Alpha, "cat /opt/moods/order"); got != "stop flushes\nstop store\nstart store\nstart flushes" {
+			t.Errorf("systemd has done:\n%s", got)
+		}
 	})
 }

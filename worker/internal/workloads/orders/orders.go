@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -32,7 +34,8 @@ type Executor struct {
 	// StopLimit is how long a program may take to end, 0 for the default of package stops.
 	StopLimit time.Duration
 
-	endings registry.Table[atomic.Int64] // counts the orders to end a workload's tree
+	endings  registry.Table[atomic.Int64] // counts the orders to end a workload's tree
+	restarts singleflight.Group
 }
 
 // mayOwn refuses an order unless it is up to date, this host owns the workload, and no move or start is under way. what

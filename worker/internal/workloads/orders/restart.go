@@ -68,8 +68,23 @@ func mayStartAgain(r records.Record, epoch migration.Epoch) error {
 	return r.MayChange("start")
 }
 
-// Restart ends a running tree as Stop does, and waits for the next one.
+// Restart ends a running tree as Stop does, and waits for the next one. An order that meets an equal one under way has its
+// result: it comes from a new leader, and a second signal would overtake the order in which systemd stops units.
 func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+	for {
+		flight := ex.restarts.DoChan(name+" "+grace.String(), func() (any, error) { return ex.restart(ctx, name, grace) })
+		select {
+		case <-ctx.Done():
+			return workload.Status{}, ctx.Err()
+		case result := <-flight:
+			if !errors.Is(result.Err, context.Canceled) || !result.Shared { // else the other order was withdrawn before it began
+				return result.Val.(workload.Status), result.Err
+			}
+		}
+	}
+}
+
+func (ex *Executor) restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(name)
 	if err != nil {
 		return workload.Status{}, err
