@@ -142,7 +142,7 @@ func (i Inventory) StaysStopped() []int {
 }
 
 // Replaces reports whether the move takes the place of a workload that the target lists: an earlier copy of this one, or of
-// another member. If that copy still has processes, the check of its own name refuses the move.
+// another member. If that copy still has processes, the check of its own name objects.
 func (i Inventory) Replaces(w workload.Status) bool {
 	epoch, isMember := i.Members[w.Name]
 	return w.Name == i.Workload || isMember && w.Epoch <= epoch

@@ -27,6 +27,7 @@ type Examination struct {
 	sourceBoot    string
 	targetBoot    string
 	resets        bool                // the move may reset them
+	replaced      []string            // see Moves.replacedOn
 	otherMembers  []examinedMember    // the other members of its set
 	ownFindings   []workerapi.Finding // in a set: see OwnFindings
 	ranks         map[string]int      // see set.ranks
@@ -146,6 +147,11 @@ func (e Examination) refusal(workload string) error {
 		return nil
 	case e.Unfinished():
 		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
+	}
+	isNoGo := func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo }
+	ifCold := workerapi.Inventory{Findings: e.Findings}.ForCold()
+	if len(e.otherMembers) > 0 && len(e.Restarts()) == 0 && !slices.ContainsFunc(ifCold.Findings, isNoGo) {
+		next = strings.TrimPrefix(next+"; or add --fallback cold, which restarts only the members that cannot move live", "; or ")
 	}
 	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
 	for _, f := range e.Findings {

@@ -32,6 +32,11 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err == nil {
 		err = agrees(exam.Inventory)
 	}
+	if err == nil && len(exam.replaced) > 0 {
+		if err = mv.endReplaced(ctx, exam); err == nil {
+			w, exam, err = mv.Check(ctx, req)
+		}
+	}
 	if err == nil && !isAlone(req) {
 		err = mv.packProjects(ctx, append(exam.OtherMembers(), w.Name))
 	}

@@ -173,9 +173,10 @@ func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, 
 		}
 	}
 	if len(all) == 1 {
+		exam.Findings = slices.Concat(exam.Findings, exam.describeReplaced())
 		return exam, nil
 	}
-	together := slices.Concat(mv.checkTogether(s, to), s.describeMixed())
+	together := slices.Concat(mv.checkTogether(s, to), s.describeMixed(), exam.describeReplaced())
 	exam.ranks, exam.otherMembers = s.ranks, all[1:]
 	exam.ownFindings = slices.Concat(together, exam.Findings)
 	exam.Findings = slices.Concat(together, findingsOfSet(all))
@@ -194,6 +195,7 @@ func (mv *Moves) checkMember(ctx context.Context, s *set, m member, to string) (
 	if err != nil {
 		return exam, err
 	}
+	exam.overlook(mv.replacedOn(to, s))
 	if s.resets && !m.inv.Cold {
 		exam.acceptResets()
 	}

@@ -338,7 +338,7 @@ func TestASetWithAVolumeInCommonReturnsAfterAFailover(t *testing.T) {
 		on(t, s.Alpha, "grep "+mode+" /srv/both/file && ! grep 'in "+mode+"' /srv/both/late && grep -r 'unsaved in "+mode+"' /srv")
 	}
 
-	t.Log("copies that still have their memory are named once, and the advice removes them")
+	t.Log("copies that still have their memory are ended by the move, and not by the doctor")
 	s.Do(t, "protect", "both", "--every", "1h", "--to", "beta")
 	for _, name := range members {
 		newestPoint(t, s, name)
@@ -350,12 +350,36 @@ func TestASetWithAVolumeInCommonReturnsAfterAFailover(t *testing.T) {
 	for _, name := range members {
 		s.AwaitWorkload(t, name, "its old copy is stopped", func(w api.Workload) bool { return fixture.HasReason(w.Reasons, reason.CopyLeft) })
 	}
-	refused := s.Refuses(t, errs.Refused, []string{"one, two: a service of that name is fenced"}, "migrate", "both", "--to", "alpha")
-	for _, name := range members {
-		if !strings.Contains(refused.Complaint, "drover rm "+name+" --host alpha") || strings.Contains(refused.Complaint, "volume") {
-			t.Errorf("the refusal is %s", refused)
-		}
-		s.Do(t, "rm", name, "--host", "alpha")
+	on(t, s.Alpha, "echo written while cut off > /srv/both/late")
+	if said := s.Do(t, "doctor", "both", "--to", "alpha"); strings.Count(said, "a recovery has left stopped here of") != 1 {
+		t.Errorf("the doctor says:\n%s", said)
 	}
+	on(t, s.Alpha, "pgrep -x sleep")
 	s.Move(t, "both", "alpha")
+	on(t, s.Alpha, "! grep 'cut off' /srv/both/late && grep -r 'written while cut off' /srv")
+}
+
+func TestUnitsAreDrainedBackToAHostThatWasCutOff(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, "systemctl start redis-server nginx && redis-cli set kept 1")
+	for _, unit := range []string{"redis-server", "nginx"} {
+		s.Do(t, "adopt", unit, "--unit", unit, "--host", "alpha")
+	}
+	s.Do(t, "label", "service", "redis-server", "nginx", api.SetLabel+"=site", "drover/leave-clients=yes")
+	s.Do(t, "protect", "site", "--every", "1h", "--to", "beta")
+	fixture.Check(t, s.Alpha.Link().Cut())
+	s.AwaitSilent(t, "alpha")
+	s.Do(t, "recover", "site", "--off", "alpha", "--reason", "a test has cut it off")
+	on(t, s.Beta, "redis-cli incr kept")
+	fixture.Check(t, s.Alpha.Link().Heal())
+	for _, name := range []string{"redis-server", "nginx"} {
+		s.AwaitWorkload(t, name, "its old copy is stopped", func(w api.Workload) bool { return fixture.HasReason(w.Reasons, reason.CopyLeft) })
+	}
+	s.Do(t, "drain", "beta", "--to", "alpha", "--dry-run")
+	s.Do(t, "drain", "beta", "--to", "alpha")
+	if got := on(t, s.Alpha, "redis-cli get kept"); got != "2" {
+		t.Errorf("redis has %q", got)
+	}
+	soon(t, s.Alpha, "systemctl is-active redis-server && systemctl is-active nginx")
+	s.AwaitNoProblem(t, reason.CopyLeft, "redis-server")
 }

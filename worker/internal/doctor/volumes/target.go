@@ -48,7 +48,7 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload
 	if dst.volumes, err = inspectVolumes(ctx, inv.Spec, here, func(pid int) bool { return replaced[pid] }); err != nil {
 		return dst, err
 	}
-	if err := dst.inspectFound(ctx, inv); err != nil {
+	if err := dst.inspectFound(ctx, inv, replaced); err != nil {
 		return dst, err
 	}
 	if dst.paths, err = inspectPaths(ctx, inv, here); err != nil {
@@ -65,8 +65,8 @@ type foundFacts struct {
 	remote bool   // other hosts may have that mount too
 }
 
-// inspectFound examines the directories that the discovered volumes would take.
-func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory) error {
+// inspectFound examines the directories that the discovered volumes would take. ignored has the processes that do not count.
+func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory, ignored map[int]bool) error {
 	dirs := inv.Spec.Found()
 	if len(dirs) == 0 {
 		return nil
@@ -75,7 +75,8 @@ func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory) er
 	if err != nil {
 		return err
 	}
-	users, err := foreignUsers(ctx, dirs, base.Outside(workload.Status{}))
+	lives := base.Outside(workload.Status{})
+	users, err := foreignUsers(ctx, dirs, func(pid int) bool { return !ignored[pid] && lives(pid) })
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory) er
 // Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
 func Vacant(ctx context.Context, dir string) error {
 	var dst Target
-	if err := dst.inspectFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}); err != nil {
+	if err := dst.inspectFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}, nil); err != nil {
 		return err
 	}
 	switch v := dst.found[0]; {
