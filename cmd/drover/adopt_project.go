@@ -140,7 +140,7 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 	if err != nil {
 		return p.notWhole(o, err)
 	}
-	all, err := c.Workloads(ctx)
+	all, err := c.Workloads(context.WithoutCancel(ctx))
 	members := operation.ProjectMembers(all, name, p.host)
 	if len(members) == 0 {
 		return cmp.Or(err, noSuch("set", name))

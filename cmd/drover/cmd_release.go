@@ -100,7 +100,7 @@ func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error
 			v.Workloads = append(v.Workloads, render.NewReleased(*r.Workload, *r.Released, r.Failure.Err()))
 		}
 	}
-	hosts, unknown := c.Hosts(ctx)
+	hosts, unknown := c.Hosts(context.WithoutCancel(ctx))
 	v.AddHosts(hosts)
 	return cmp.Or(a.Show(v), failed, operation.Unreleased(o), unknown)
 }

@@ -36,6 +36,9 @@ func (a *app) operate(ctx context.Context, c *cluster, req api.OperationRequest,
 	if ctx.Err() != nil && f.Ended.IsZero() {
 		lost = f.interrupt(ctx)
 	}
+	if ctx.Err() != nil && f.State == api.OperationDone {
+		a.Say("it was done before it could be cancelled")
+	}
 	switch {
 	case lost == nil && f.ReportsDropped && f.Failure == nil:
 		return f.Operation, errs.New(errs.Failed, "operation %s was done long ago, and its results are no longer kept", f.ID).WithNext("drover list")

@@ -58,7 +58,7 @@ func (a *app) operateOn(ctx context.Context, c *cluster, req api.OperationReques
 		return err
 	}
 	if o.On.Kind == api.KindSet {
-		set, err := findSet(ctx, c, o.On.Name)
+		set, err := findSet(context.WithoutCancel(ctx), c, o.On.Name)
 		if err != nil {
 			return err
 		}

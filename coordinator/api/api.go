@@ -212,6 +212,8 @@ type DryRun struct {
 	Progress workerapi.Progress    `json:"progress"`
 	Forecast *workerapi.Forecast   `json:"forecast,omitempty"`
 	Findings []workerapi.Finding   `json:"findings,omitempty"` // the doctor's findings, except plain GO
+	// Restarts is as in DoctorReport. The forecast does not have the time that they take.
+	Restarts []string `json:"restarts,omitempty"`
 }
 
 // Downtime compares a blackout with its budget and its prediction.

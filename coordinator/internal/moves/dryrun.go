@@ -116,6 +116,9 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 			Workload: d.workload.Name, Source: src.Name, Target: dst.Name, Options: d.options,
 			Progress: st.Progress, Forecast: st.Progress.Forecast, Findings: d.exam.notable(),
 		}
+		if !d.exam.Cold() {
+			now.Restarts = d.exam.Restarts()
+		}
 		if err := f(now); err != nil || now.Forecast != nil {
 			return err
 		}

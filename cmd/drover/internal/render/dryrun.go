@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -55,6 +56,9 @@ func (v DryRun) ends() string {
 	slowed := ""
 	if v.Forecast.Throttle > 0 {
 		slowed = fmt.Sprintf(", slowed down by %d%%", v.Forecast.Throttle)
+	}
+	if len(v.Restarts) > 0 && v.Forecast.Ends != workerapi.EndsGivingUp {
+		return "would move, and stand still beyond this forecast until " + strings.Join(v.Restarts, " and ") + " has restarted" + slowed
 	}
 	switch v.Forecast.Ends {
 	case workerapi.EndsWithin:

@@ -33,7 +33,11 @@ func (v Set) WriteText(w io.Writer) {
 	}
 	Fact(w, "order", strings.Join(order, ", "))
 	Fact(w, "addresses", OrDash(strings.Join(addresses, ", ")))
-	Fact(w, "volumes", OrDash(strings.Join(slices.Compact(slices.Sorted(slices.Values(volumes))), ", ")))
+	known := cmp.Or(strings.Join(slices.Compact(slices.Sorted(slices.Values(volumes))), ", "), "none recorded")
+	if slices.ContainsFunc(v.Members, func(m api.Workload) bool { return m.Spec.FindVolumes }) {
+		known += "; drover doctor also lists those that it detects"
+	}
+	Fact(w, "volumes", known)
 	for _, m := range v.Members {
 		Because(w, m.Reasons)
 	}
