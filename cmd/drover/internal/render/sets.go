@@ -35,7 +35,7 @@ func (v Set) WriteText(w io.Writer) {
 	Fact(w, "addresses", OrDash(strings.Join(addresses, ", ")))
 	known := cmp.Or(strings.Join(slices.Compact(slices.Sorted(slices.Values(volumes))), ", "), "none recorded")
 	if slices.ContainsFunc(v.Members, func(m api.Workload) bool { return m.Spec.FindVolumes }) {
-		known += "; drover doctor also lists those that it detects"
+		known += "; drover doctor " + v.Members[0].Name + " --to anywhere also lists those that it detects"
 	}
 	Fact(w, "volumes", known)
 	for _, m := range v.Members {
