@@ -16,5 +16,9 @@ func TestEachFieldThatACoordinatorOfThePreviousReleaseLacksIsKeptFromIt(t *testi
 			return nil // it has parts of a heartbeat
 		}
 		return v
-	}, "Spec.accepted", "Operator.logs", "RecoveryKeyRequest.apart")
+	}, "Spec.accepted", "Operator.logs", "RecoveryKeyRequest.apart",
+		// An operator's orders, which that coordinator refuses.
+		"PlanSpec.split", "PlanSpec.dry_run", "DrainRequest.split", "MaintenanceSpec.split", "ReturnRequest.split",
+		// Only repeats what the coordinator has said of a service.
+		"RunRequest.rank")
 }
