@@ -141,13 +141,11 @@ func (a *app) cmdUnprotect() *cobra.Command {
 			return err
 		}
 		results := o.Results()
-		for _, other := range results[1:] {
-			a.Say("%s of the set is no longer protected", other.Name)
+		if slices.ContainsFunc(results, func(r api.Report) bool { return r.Workload.Newest != nil }) {
+			a.Say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", target)
+		} else if o.On.Kind == api.KindSet {
+			a.Say("no member of %s is protected now", target)
 		}
-		w := *results[0].Workload
-		if w.Newest != nil {
-			a.Say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", w.Name)
-		}
-		return a.Show(render.Workload(w))
+		return a.Show(render.Workload(*results[0].Workload))
 	}))
 }
