@@ -29,7 +29,8 @@ func (f *fake) takePoint(name string) {
 	case name == "slow":
 		_ = f.sign("waits") // a script waits for it
 	default:
-		w.Status.Points.Newest, w.Newest = longAgo, &api.NewestPoint{Time: longAgo, Epoch: 1, Hosts: []string{"beta"}}
+		w.Status.Points = &workload.Points{Every: w.Protection.Every, Newest: longAgo} // callers still have the old value
+		w.Newest = &api.NewestPoint{Time: longAgo, Epoch: 1, Hosts: []string{"beta"}}
 	}
 	f.workloads[name] = w
 }
