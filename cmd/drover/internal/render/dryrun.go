@@ -58,7 +58,7 @@ func (v DryRun) ends() string {
 		slowed = fmt.Sprintf(", slowed down by %d%%", v.Forecast.Throttle)
 	}
 	if len(v.Restarts) > 0 && v.Forecast.Ends != workerapi.EndsGivingUp {
-		return "would move, and stand still beyond this forecast until " + strings.Join(v.Restarts, " and ") + " has restarted" + slowed
+		return "would move, and stand still beyond this forecast for the restart of " + strings.Join(v.Restarts, " and ") + slowed
 	}
 	switch v.Forecast.Ends {
 	case workerapi.EndsWithin:
