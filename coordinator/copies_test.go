@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"slices"
 	"testing"
 
 	"drover/coordinator/api"
@@ -173,6 +174,30 @@ func TestTheLastCopyIsRemovedOnlyByForce(t *testing.T) {
 		}
 		if len(alpha.trees)+len(beta.trees) != 0 || len(must(c.any().Workloads(t.Context()))(t)) != 0 {
 			t.Error("something is left")
+		}
+	})
+}
+
+func TestAMoveEndsNoCopyThatWasLeftOnPurposeBeforeARecovery(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta := c.leaveCopy()
+		c.addHost("gamma")
+		onGamma := everyMinute()
+		onGamma.To = []string{"gamma"}
+		c.protect(onGamma)
+		c.burns(beta)
+		must(c.recover(api.RecoverOptions{Off: "beta", Reason: "it has burnt"}))(t)
+		must(c.any().Unprotect(t.Context(), "redis"))(t)
+
+		c.world.mu.Lock()
+		alpha.findings = []workerapi.Finding{{Check: "name", Host: "alpha", Verdict: workerapi.NoGo, Detail: "a service of that name is fenced here"}}
+		c.world.mu.Unlock()
+		_, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "redis", To: "alpha"})
+		wantKind(t, "the move to the copy's host", err, errs.Refused)
+		c.has("gamma", 3, "gamma")
+		copies := must(c.any().Workload(t.Context(), "redis"))(t).Copies
+		if !slices.Contains(copies, api.Copy{Host: "alpha", State: workload.Fenced, Epoch: 2}) {
+			t.Errorf("its copies are %+v", copies)
 		}
 	})
 }

@@ -175,3 +175,10 @@ func (s *State) lost(w Workload, at time.Time) Workload {
 func (w Workload) Vouched() bool {
 	return w.Life == Lost && w.Recovery != nil && w.Recovery.Off && w.Recovery.From == w.Owner
 }
+
+// RecoveryReplaced reports whether the last recovery has replaced a host's copy of an epoch. A copy on another host may
+// have been left there on purpose.
+func (w Workload) RecoveryReplaced(host string, epoch migration.Epoch) bool {
+	r := w.Recovery.Stands()
+	return r != nil && r.From == host && epoch < r.Epoch
+}

@@ -18,12 +18,11 @@ import (
 // disturbedByCopies are the checks that a fenced copy can fail by what it holds on the target.
 var disturbedByCopies = []string{"name", "pids", "ports", "sockets", "address", "unit", "container", "memory", "shm", "message queues", "terminal"}
 
-// replacedOn returns the members of which a host has a fenced copy from before their last recovery.
+// replacedOn returns the members of which a host has the fenced copy that their last recovery has replaced.
 func (mv *Moves) replacedOn(host string, s *set) (names []string) {
 	for _, m := range s.members {
 		left, _ := mv.fleet.Status(host, m.Name)
-		recovery := m.Recovery.Stands()
-		if left.State == workload.Fenced && left.KeptUntil.IsZero() && recovery != nil && left.Epoch < recovery.Epoch {
+		if left.State == workload.Fenced && left.KeptUntil.IsZero() && m.RecoveryReplaced(host, left.Epoch) {
 			names = append(names, m.Name)
 		}
 	}

@@ -66,7 +66,7 @@ func WhyCopyLeft(w record.Workload, left api.Copy) reason.Reason {
 		WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host)
 	if r := w.Recovery.Stands(); r != nil && left.Epoch <= r.Epoch {
 		why.Since = r.Time
-		if left.Epoch < r.Epoch {
+		if w.RecoveryReplaced(left.Host, left.Epoch) {
 			why.Text = fmt.Sprintf("a stopped copy of %s uses memory on %s, until the service is moved back there", w.Name, left.Host)
 		}
 	} else if left.Epoch < w.Line {
