@@ -39,7 +39,7 @@ drover release --all`,
 
 Without --old-data the command changes nothing. It prints which service took the unit away and when, and the last change in each data directory on the host.
 
-With --old-data the host can start the unit again. The command does not start it. First make sure that the service runs nowhere else, and that this data is what it should have.`,
+With --old-data that data returns to its paths, and the host can start the unit again. The command does not start it. First make sure that the service runs nowhere else, and that this data is what it should have.`,
 		example: `drover rearm postgresql@17-main.service --host alpha
 drover rearm postgresql@17-main.service --host alpha --old-data`,
 		exits: exits{

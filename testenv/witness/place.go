@@ -20,6 +20,7 @@ import (
 type Place struct {
 	Host string
 	own  listing // nil as long as it is not known
+	left listing // the outdated copy that the workload has left there, or nil
 }
 
 // listing is what is below a directory: by path an entry's type, mode, owner, time and content.
@@ -28,9 +29,34 @@ type listing map[string]string
 // drovers are the names that drover uses for what it sets aside, beside a volume and in it.
 const drovers = ".drover-*"
 
+const outdatedName = ".drover-moved"
+
 // Furnish records the content of dir as the host's own files. The workload must be elsewhere.
 func (p *Place) Furnish(dir string) (err error) {
 	p.own, err = list(dir)
+	return err
+}
+
+// Outdated returns where a host keeps the copy of the volume dir that a workload has left behind.
+func Outdated(dir string) string {
+	within := filepath.Join(dir, outdatedName)
+	if _, err := os.Stat(within); err == nil {
+		return within
+	}
+	return dir + outdatedName
+}
+
+// FurnishLeft is Furnish for the host on which the workload began. It fails while files of that copy are still in dir.
+func (p *Place) FurnishLeft(dir string) error {
+	own, err := list(dir)
+	if err != nil {
+		return err
+	}
+	if len(own) > 1 { // a mount point stays
+		return fmt.Errorf("%s still has outdated files in %s", p.Host, dir)
+	}
+	p.left, err = list(Outdated(dir))
+	p.own = own
 	return err
 }
 
@@ -66,6 +92,16 @@ func (p *Place) Look(dir string, synced uint64) (d safety.Disk, what string, err
 			wrong = append(wrong, fmt.Sprintf("the host's own file %s is gone: it was %s", path, want))
 		}
 	}
+	left, err := list(Outdated(dir))
+	if err != nil {
+		return d, "", err
+	}
+	if changed := left.changes(p.left); p.left != nil && len(changed) > 0 {
+		d.Lost = true
+		wrong = append(wrong, changed...)
+	} else if p.left == nil && len(left) > 0 {
+		aside = append(aside, left)
+	}
 	if changed := now.changes(p.own); len(changed) > 0 || len(aside) > 0 {
 		d.Aside = true
 		wrong = append(wrong, fmt.Sprintf("%d directories of drover's are there", len(aside)))
@@ -97,6 +133,9 @@ func besides(dir string) (all []listing, err error) {
 			return nil, err
 		}
 		for _, path := range found {
+			if path == Outdated(dir) {
+				continue
+			}
 			l, err := list(path)
 			if err != nil {
 				return nil, err

@@ -18,6 +18,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 )
 
@@ -178,11 +179,19 @@ func succeeded(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
 	return found
 }
 
+// hasOldData reports whether a host has the volumes of an ended tree while its workload runs on another, as after a restore
+// there. The host then moves them out of their paths.
+func hasOldData(w record.Workload, host string, st workload.Status) bool {
+	runsElsewhere := w.Owner != host && w.Life == record.Started && w.Migration == ""
+	return runsElsewhere && st.State == workload.Exited && w.Epoch > st.Epoch && len(st.Spec.Carried()) > 0
+}
+
 // outdated returns the workloads of a heartbeat whose trees must not run on that host, with their epochs.
 func outdated(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
 	found := map[string]migration.Epoch{}
 	for _, st := range hb.Workloads {
-		if w, ok := s.Workloads[st.Name]; ok && life.Outlived(w, s.Migrations[w.Migration], hb.Facts.Name, st) {
+		w, ok := s.Workloads[st.Name]
+		if ok && (life.Outlived(w, s.Migrations[w.Migration], hb.Facts.Name, st) || hasOldData(w, hb.Facts.Name, st)) {
 			found[w.Name] = w.Epoch
 		}
 	}

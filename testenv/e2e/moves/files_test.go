@@ -100,13 +100,13 @@ func (r *rooms) look(t *testing.T, home string) (what string, err error) {
 	var disks []safety.Disk
 	for _, w := range r.ground.Workers {
 		p, dir := r.places[w.Name], w.Path(r.dir)
-		if w.Name != home && !p.Furnished() { // the files are the host's as they were at the move
-			if err := (witness.Ledger(dir)).Holds(r.seen.Heard(w.Name)); err != nil {
+		if w.Name != home && !p.Furnished() { // the files are as they were at the move, but not in their path
+			if err := (witness.Ledger(witness.Outdated(dir))).Holds(r.seen.Heard(w.Name)); err != nil {
 				return "", err
 			}
-			hosttest.Run(t, w.Host, "sync", "-f", r.dir) // what the workload had not synced may yet be lost
-			if err := p.Furnish(dir); err != nil {
-				t.Fatal(err)
+			hosttest.Run(t, w.Host, "sync", "-f", r.dir+strings.TrimPrefix(witness.Outdated(dir), dir)) // what the workload had not synced may yet be lost
+			if err := p.FurnishLeft(dir); err != nil {
+				return "", err
 			}
 		}
 		d, said, err := p.Look(dir, r.seen.Heard(w.Name))

@@ -37,7 +37,7 @@ printf '[Socket]\nListenStream=127.0.0.1:81\n[Install]\nWantedBy=sockets.target\
 printf 'AS="cron"\n* * * * * till /usr/local/bin/note $AS\n' >/etc/cron.d/till
 install -D /usr/local/bin/note /home/till/bin/note; echo '@yearly ~/bin/note year' | crontab -u till -
 echo '0 0 31 2 * tar cf /dev/null /var/lib/till' | crontab -
-printf '#!/bin/sh\nls /var/lib/till\n' >/etc/cron.monthly/till; chmod +x /etc/cron.monthly/till
+printf '#!/bin/sh\nsystemctl is-active till\n' >/etc/cron.monthly/till; chmod +x /etc/cron.monthly/till
 echo 20000 >/proc/sys/kernel/ns_last_pid; systemctl -q enable --now till report.timer tick.timer inbox.path; systemctl -q enable till.socket
 `
 
@@ -62,7 +62,7 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 		t.Fatalf("the adoption does not name all jobs: %s", a)
 	}
 	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO jobs alpha", "/etc/cron.monthly/till")
-	s.Do(t, "update", "till", "--job", "/var/spool/cron/crontabs/root#tar", "--job", "/etc/cron.monthly/till")
+	s.Do(t, "update", "till", "--job", "/etc/cron.monthly/till")
 	on(t, s.Beta, "install /usr/bin/zcat /etc/cron.monthly/till")
 	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO jobs beta", "another job /etc/cron.monthly/till")
 	on(t, s.Beta, "rm /etc/cron.monthly/till; echo '0 0 31 2 * root note' >/etc/cron.d/till")

@@ -194,7 +194,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 		}
 		awaitSettled(t, s, "client")
 		intact(s.Beta)
-		soon(t, s.Alpha, "! test -e /srv/both && test -s /srv/site/index") // drover has made only the first
+		soon(t, s.Alpha, "! test -e /srv/both && test ! -e /srv/site -a -s /srv/site.drover-moved/index") // drover has made only the first
 		t.Log("blackout", s.Move(t, "client", "alpha").Blackout)
 		awaitSettled(t, s, "server")
 		intact(s.Alpha)

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 
 	"drover/worker/internal/container/project"
 	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/host/mounts"
 )
 
 // Service is what the jobs of a workload, or of another service, can be recognised by.
@@ -32,6 +34,7 @@ type Tie int
 const (
 	None    Tie = iota
 	Related     // it may need the service
+	Uses        // it works on the service's data, perhaps on others' too
 	Clear       // it is the service's, unless it is another's just as clearly
 	Starts      // it starts the service itself
 )
@@ -85,10 +88,12 @@ func (c Candidate) TieTo(s Service) (tie Tie, why string) {
 	if why = c.clearTie(s, words); why != "" && c.CanFollow() {
 		return Clear, why
 	}
-	if why == "" {
-		why = c.weakTie(s, append(words, wordsOf(c.text)...))
+	words = append(words, wordsOf(c.text)...)
+	used := dataTie(s, words)
+	if used != "" && c.CanFollow() {
+		return Uses, used
 	}
-	if why == "" {
+	if why = cmp.Or(why, used, c.weakTie(s, words)); why == "" {
 		return None, ""
 	}
 	return Related, why
@@ -131,6 +136,35 @@ func (c Candidate) clearTie(s Service, words []string) string {
 	return ""
 }
 
+// collections hold the data of many services. A job that names one may be a backup of the whole host.
+var collections = []string{"/home", "/opt", "/srv", "/var", "/var/lib", "/var/lib/docker", "/var/lib/docker/volumes", "/var/spool"}
+
+// holdsDataOf reports whether some of a service's lasting data lies below dir.
+func holdsDataOf(s Service, dir string) bool {
+	return slices.ContainsFunc(s.Dirs, func(data string) bool {
+		return mounts.Below(path.Clean(dir), data) && !startfiles.Within([]string{"/run", "/tmp", "/var/cache", "/var/log", "/var/tmp", "/etc", "/usr"}, data)
+	})
+}
+
+// dataTie says how the words of a job reach a service's data: by its files, its port or one of its clients.
+func dataTie(s Service, words []string) string {
+	for _, w := range words {
+		if m := loopback().FindStringSubmatch(w); m != nil && slices.ContainsFunc(s.Ports, func(p int) bool { return strconv.Itoa(p) == m[2] }) {
+			return "it names " + m[0]
+		}
+		isClient := slices.ContainsFunc(s.Programs, func(server string) bool { return slices.Contains(clients[server], path.Base(w)) })
+		if isClient || path.IsAbs(w) && len(s.Dirs) > 0 && (namesData(s, path.Clean(w)) || namesData(s, mounts.Resolve(w))) {
+			return "it names " + w
+		}
+	}
+	return ""
+}
+
+// namesData reports whether a path lies in a service's data, or is a directory around it.
+func namesData(s Service, at string) bool {
+	return startfiles.Within(s.Dirs, at) || at != "/" && !slices.Contains(collections, at) && holdsDataOf(s, at)
+}
+
 func (c Candidate) weakTie(s Service, words []string) string {
 	switch {
 	case s.Unit != "" && slices.Contains(c.wants, s.Unit):
@@ -138,13 +172,10 @@ func (c Candidate) weakTie(s Service, words []string) string {
 	case slices.Contains(s.Logins, c.User):
 		return "it runs as " + c.User
 	}
-	paths := slices.Concat(s.Dirs, s.Applications, s.VariableFiles, s.Files)
+	paths := slices.Concat(s.Applications, s.VariableFiles, s.Files)
 	for _, w := range words {
-		if m := loopback().FindStringSubmatch(w); m != nil && slices.ContainsFunc(s.Ports, func(p int) bool { return strconv.Itoa(p) == m[2] }) {
-			return "it names " + m[0]
-		}
-		isClient := slices.ContainsFunc(s.Programs, func(server string) bool { return slices.Contains(clients[server], path.Base(w)) })
-		if isClient || w == s.Unit || w+".service" == s.Unit || w == s.Container || path.IsAbs(w) && startfiles.Within(paths, w) {
+		holdsData := slices.Contains(collections, path.Clean(w)) && holdsDataOf(s, w)
+		if holdsData || w == s.Unit || w+".service" == s.Unit || w == s.Container || path.IsAbs(w) && startfiles.Within(paths, w) {
 			return "it names " + w
 		}
 	}

@@ -52,7 +52,7 @@ func TestAnEntryArrivesOnceWithItsVariables(t *testing.T) {
 func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
 	db := Service{
 		Name: "db", Unit: "postgresql.service", Container: "box", Programs: []string{"postgres"}, Users: []string{"postgres"},
-		Ports: []int{80}, Logins: []string{"ann"}, Dirs: []string{"/var/lib/postgresql"}, Applications: []string{"/opt/db"},
+		Ports: []int{80}, Logins: []string{"ann"}, Dirs: []string{"/var/lib/postgresql", "/data/tables"}, Applications: []string{"/opt/db"},
 	}
 	for entry, want := range map[string]Tie{
 		"@daily postgres vacuumdb":                     Clear,
@@ -62,16 +62,19 @@ func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
 		"@daily root cd /opt/db && ./report":           Clear,
 		"@daily root ${APP}/report":                    Clear,
 		"@daily root ~/db/report":                      Clear,
-		"@daily root curl http://127.0.0.1:80/cron":    Related,
+		"@daily root curl http://127.0.0.1:80/cron":    Uses,
 		"@daily root curl http://127.0.0.1:8000":       None,
 		"@reboot postgres vacuumdb":                    Related,
-		"@daily root pg_dump -h elsewhere":             Related,
-		"@daily root tar c /etc /var/lib/postgresql/a": Related,
+		"@daily root pg_dump -h elsewhere":             Uses,
+		"@daily root tar c /etc /var/lib/postgresql/a": Uses,
 		"@daily root systemctl reload postgresql":      Related,
 		"@daily root du /opt/db":                       Related,
+		"@reboot root tar c /var/lib/postgresql":       Related,
+		"@daily root rsync -a /data/ vault:":           Uses,
+		"@daily root cd / && run-parts /etc/x":         None,
 		"@daily ann fetchmail":                         Related,
 		"@daily root docker exec other true":           None,
-		"@daily root fstrim /var/lib":                  None,
+		"@daily root fstrim /var/lib":                  Related,
 	} {
 		job := parseCrontab(systemCrontab, "APP='/opt/db'\n"+entry).lines[1].job
 		c := Candidate{Job: job, Program: job.asProgram("/opt")}

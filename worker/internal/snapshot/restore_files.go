@@ -82,6 +82,7 @@ func (x Restoration) bringCopies(ctx context.Context, r *records.Record, u *reso
 		}
 		if f.Number != files.Output && f.Number != files.Root {
 			r.Place.Volumes[f.Number] = afterRestore(*f, r.Place.Volumes[f.Number])
+			r.Place.Volumes[f.Number].Earlier = hadOwnCopy(r.Restoring.Before, f.Host)
 		}
 	}
 	if err := save(); err != nil { // record drover's directories before filling them
@@ -196,6 +197,14 @@ func afterRestore(f records.Replaced, was volumes.Volume) volumes.Volume {
 		v.SetAside, v.Was = was.SetAside, was.Was
 	}
 	return v
+}
+
+// hadOwnCopy reports whether what a restore keeps set aside for a volume is an earlier state of the workload's files, and not
+// the host's own. before is the record that the restore replaces.
+func hadOwnCopy(before records.Record, dir string) bool {
+	return before.Listed() && slices.ContainsFunc(before.Place.Volumes, func(v volumes.Volume) bool {
+		return v.Host == dir && (!v.Brought || v.Earlier)
+	})
 }
 
 // takeSpace subtracts need from the free space of dir's disk, and fails if there is too little.

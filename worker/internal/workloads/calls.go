@@ -15,7 +15,6 @@ import (
 	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/capture"
-	"drover/worker/internal/workloads/services"
 	"drover/worker/internal/workloads/traffic"
 )
 
@@ -66,9 +65,9 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 	return out, err
 }
 
-// Data calls [services.LastChanges].
+// Data calls [services.Controller.LastChanges].
 func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
-	return services.LastChanges(ctx, dirs)
+	return h.services.LastChanges(ctx, dirs)
 }
 
 // Pin calls [attached.Controller.Protect] and [services.Controller.Pin].

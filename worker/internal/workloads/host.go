@@ -197,13 +197,20 @@ func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.S
 func (h *Host) OldData() (all []workerapi.OldData) {
 	const most = 500
 	here := h.here.Store.All()
+	outdated, _ := resources.OutdatedOn(h.here).List() // GuardData reports that
+	for _, c := range outdated {
+		if files.Exists(c.Path) {
+			all = append(all, workerapi.OldData{Path: c.Path, Workload: c.Workload})
+		}
+	}
 	for _, r := range here {
 		if r.State != records.Gone {
 			continue
 		}
 		for _, path := range slices.Compact(slices.Sorted(slices.Values(r.OldData))) {
 			inUse := slices.ContainsFunc(here, func(other records.Record) bool { return slices.Contains(other.Spec.Carried(), path) })
-			if !inUse && !strings.HasPrefix(path, "/run/") && files.Exists(path) {
+			isEmptied := slices.ContainsFunc(outdated, func(c resources.OutdatedCopy) bool { return c.Within && c.From == path })
+			if !inUse && !isEmptied && !strings.HasPrefix(path, "/run/") && files.Exists(path) {
 				all = append(all, workerapi.OldData{Path: path, Workload: r.Spec.Name})
 			}
 		}

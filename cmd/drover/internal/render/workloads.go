@@ -203,6 +203,9 @@ func (v Removed) WriteText(w io.Writer) {
 		}
 		fmt.Fprintf(w, "its files stay on %s in %s%s\n", d.Host, d.Path, since)
 	}
+	if i := slices.IndexFunc(v.Files, func(d api.Directory) bool { return d.Outlived || d.Older }); i >= 0 {
+		fmt.Fprintf(w, "outdated files are renamed to ….drover-moved; drover show host/%s lists them\n", v.Files[i].Host)
+	}
 	for _, host := range v.Roots {
 		fmt.Fprintf(w, "its root stays on %s; drover show host/%[1]s says where\n", host)
 	}

@@ -6,5 +6,5 @@
 // because the state on disk shows its progress.
 //
 // Only files that arrived with the workload are ever removed. Start at volume.go; file.go has volumes that are
-// a single file, link.go the links to volumes, and data.go the check before a start.
+// a single file, link.go the links to volumes, data.go the check before a start, and outdated.go the copy that stays behind.
 package volumes

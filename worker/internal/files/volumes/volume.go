@@ -43,6 +43,10 @@ type Volume struct {
 	Data Identity `json:"data,omitzero"`
 	// On is the mount point of the file system that had the directory when the tree came, "" for one in memory.
 	On string `json:"on,omitempty"`
+	// Earlier says that SetAside holds an earlier state of the workload's own files, which a restore has replaced.
+	Earlier bool `json:"earlier,omitempty"`
+	// Stays says, of a volume that is leaving, that the host's copy keeps its path; see outdated.go.
+	Stays bool `json:"stays,omitempty"`
 
 	// Staged and Aside are from the first release; see workloads/startup/migrate.go. Staged stays set if that could not
 	// move the files to Host, and is then where they are.

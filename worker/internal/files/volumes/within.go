@@ -18,7 +18,7 @@ const underWay = ".drover-setting-aside"
 
 // Own reports whether a top-level name in a volume is not the workload's: drover's own directories, and lost+found.
 func Own(name string) bool {
-	return name == "lost+found" || name == underWay || strings.HasPrefix(name, asideName)
+	return name == "lost+found" || name == underWay || strings.HasPrefix(name, asideName) || strings.HasPrefix(name, outdatedName)
 }
 
 // underWay returns the path of the temporary directory that holds entries while they are being set aside or put back.

@@ -43,6 +43,8 @@ type Record struct {
 
 	// OldData are the volumes of a workload that is Gone. Those that still exist are of no use to it.
 	OldData []string `json:"old_data,omitempty"`
+	// Outlived says that the workload runs on another host, so that this copy's volumes are moved out of their paths.
+	Outlived bool `json:"outlived,omitempty"`
 
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`

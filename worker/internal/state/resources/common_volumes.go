@@ -186,14 +186,13 @@ func (h *Host) cleanUp(left []departure) (all error) {
 	for _, d := range left {
 		leaving = append(leaving, d.Place.Volumes...)
 	}
-	for _, brought := range []bool{false, true} { // received volumes last: what they put back must not be removed as made by drover
-		for _, d := range left {
-			for _, v := range d.Place.Volumes {
-				if v.Brought == brought {
-					all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), leaveVolume(d.Place, v, leaving))
-				}
-			}
-		}
+	var made records.Place
+	for _, d := range left {
+		made.Made = append(made.Made, d.Place.Made...)
+	}
+	for _, v := range inLeavingOrder(made, leaving) {
+		owner := left[slices.IndexFunc(left, func(d departure) bool { return slices.Contains(d.Place.Volumes, v) })]
+		all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), h.leaveVolume(owner.Workload, owner.Place, v, leaving))
 	}
 	for _, d := range left {
 		h.RemoveMade(d.Workload, d.Place)

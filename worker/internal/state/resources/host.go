@@ -76,6 +76,7 @@ type Host struct {
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
 	udpBuffers sync.Map   // a *grownBuffers for each workload whose UDP buffers are enlarged
 	linking    sync.Mutex // guards the list of links to volumes
+	outdating  sync.Mutex // guards the list of outdated copies
 	departures sync.Mutex // guards the list of set members that have left their common volumes
 }
 

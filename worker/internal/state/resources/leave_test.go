@@ -35,7 +35,7 @@ func TestWhatAWorkloadLeavesOfItsVolume(t *testing.T) {
 		left    string // in the volume's file, "" if it is gone
 		aside   string // likewise, in what was set aside
 	}{
-		"it moves, and the directory was there": {func(*volumes.Volume, *records.Place, *Host) error { return nil }, MoveAway, "the workload's", ""},
+		"it moves, and the directory was there": {func(*volumes.Volume, *records.Place, *Host) error { return nil }, MoveAway, "", ""},
 		"it moves, and drover made it":          {made, MoveAway, "", ""},
 		"it moves, and all hosts see it": {func(v *volumes.Volume, p *records.Place, h *Host) error {
 			v.Shared = true

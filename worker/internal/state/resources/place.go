@@ -83,7 +83,7 @@ type Fate int
 const (
 	KeepFiles  Fate = iota // it exited: keep the output readable
 	DropOutput             // it is removed: volumes belong to the user and stay
-	MoveAway               // it moved: also remove volumes that drover created or received
+	MoveAway               // it moved: also remove volumes that drover created or received, and rename the others
 )
 
 // TearDown kills a tree and then removes its host resources. own, which may be nil, removes what the tree's driver has
@@ -112,7 +112,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	all = errors.Join(all, h.Disconnect(ctx, s), h.RemoveLock(s, p.Lock), h.RemoveLock(s, lock), h.RemoveImages(s.Name))
 	h.RemoveStubs(s, p)
 	if fate == MoveAway {
-		all = errors.Join(all, h.leaveCommonVolumes(s, p))
+		all = errors.Join(all, h.leaveCommonVolumes(s, OutdatedOn(h).markStaying(s, p)))
 	}
 	if fate == DropOutput {
 		all = errors.Join(all, h.Asides.remove(h.Store.Output(s.Name)), LinksOn(h).Keep(s))

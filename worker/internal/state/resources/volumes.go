@@ -188,10 +188,10 @@ func makeVolumes(p *records.Place, s workload.Spec) error {
 	return nil
 }
 
-// leaveVolumes removes the volumes of a tree that has moved away, and restores what they replaced. It keeps directories
-// that predate drover or that another workload uses.
+// leaveVolumes removes the volumes of a tree that has moved away, and restores what they replaced. It renames directories
+// that predate drover, and leaves those that another workload uses.
 func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
-	for _, v := range p.Volumes {
+	for _, v := range inLeavingOrder(p, p.Volumes) {
 		if v.Shared {
 			continue
 		}
@@ -199,13 +199,27 @@ func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
 			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
 			continue
 		}
-		all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), leaveVolume(p, v, p.Volumes))
+		all = errors.Join(all, LinksOn(h).TakeBack(LinksTo(v.Host)), h.leaveVolume(s.Name, p, v, p.Volumes))
 	}
 	return all
 }
 
+// inLeavingOrder returns first the volumes of p that are removed, and then those that are renamed, outer ones first. A
+// renamed directory takes along what is in it.
+func inLeavingOrder(p records.Place, all []volumes.Volume) []volumes.Volume {
+	var removed, renamed []volumes.Volume
+	for _, v := range volumes.OuterFirst(all) {
+		if v.Brought && !v.Earlier || slices.Contains(p.Made, v.Host) {
+			removed = append(removed, *v)
+		} else {
+			renamed = append(renamed, *v)
+		}
+	}
+	return append(removed, renamed...)
+}
+
 // leaveVolume removes one volume of a place. leaving are all volumes that leave with it.
-func leaveVolume(p records.Place, v volumes.Volume, leaving []volumes.Volume) error {
+func (h *Host) leaveVolume(name string, p records.Place, v volumes.Volume, leaving []volumes.Volume) error {
 	inBrought := slices.ContainsFunc(leaving, func(outer volumes.Volume) bool {
 		return outer.Brought && mounts.Below(mounts.Resolve(outer.Host), mounts.Resolve(v.Host))
 	})
@@ -213,12 +227,17 @@ func leaveVolume(p records.Place, v volumes.Volume, leaving []volumes.Volume) er
 	case v.Staged != "":
 		return volumes.RemoveAll(v.Staged)
 	case v.Brought:
-		return v.PutBack()
+		if err := v.PutBack(); err != nil || !v.Earlier || v.Inner {
+			return err
+		}
 	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name an unrelated process
 		return v.RemoveFamily()
-	case slices.Contains(p.Made, v.Host) && !inBrought: // else it goes with that, and the host's own files come back here
+	case inBrought: // it goes with that, and the host's own files come back here
+		return nil
+	case slices.Contains(p.Made, v.Host):
 		return volumes.RemoveAll(v.Host)
 	}
+	OutdatedOn(h).leave(name, v, leaving)
 	return nil
 }
 

@@ -12,10 +12,11 @@ import (
 	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
-// RearmJob gives this host the jobs of a workload that has left, if the unit is one of them. A compose project gets its
-// compose files back too. Without confirm it only reports. out.Workload is "" if the unit is behind no closed gate.
+// RearmJob gives this host the jobs of a workload that has left, if the unit is one of them. Its old data returns to its
+// paths, and a compose project gets its compose files back. Without confirm it only reports. out.Workload is "" if the unit is behind no closed gate.
 func (c *Controller) RearmJob(ctx context.Context, unit string, confirm bool) (out workerapi.Disarmed, err error) {
 	if c == nil || unit == "" {
 		return out, nil
@@ -44,6 +45,11 @@ func (c *Controller) RearmJob(ctx context.Context, unit string, confirm bool) (o
 	}
 	if !confirm {
 		return out, nil
+	}
+	for _, r := range members {
+		if err := resources.OutdatedOn(c.here).PutBack(r.Spec.Name, r.OldData); err != nil {
+			return out, err
+		}
 	}
 	for _, r := range members {
 		if err := startguard.DropNotes(r.AllAwayNotes()); err != nil {

@@ -28,6 +28,8 @@ type service struct {
 	unitFile string   // that defines Unit
 	requires []string // the services without which Unit does not start
 	project  string   // its compose project, or ""
+
+	isWorkload bool // only set by others
 }
 
 // describe finds out how r's workload is started, and by what its jobs can be recognised.
@@ -130,6 +132,7 @@ func (c *Controller) others(ctx context.Context, units supervisor.Units, name, u
 		if err != nil && !r.Spec.Traits().OwnRoot { // a dockerd that is down hinders no other workload
 			return nil, err
 		}
+		s.isWorkload = c.here.Store.Get(r.Spec.Name).Listed()
 		all = append(all, s)
 	}
 	return all, nil

@@ -73,23 +73,14 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 			tie, found.why = jobs.Clear, cmp.Or(why, "it has followed it before")
 		case !r.Spec.FindVolumes:
 			tie = min(tie, jobs.Related)
-		case tie == jobs.Clear || tie == jobs.Related:
+		case tie != jobs.None && tie != jobs.Starts:
 			rivals, err := others()
 			if err != nil {
 				return v, err
 			}
-			i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear })
-			switch {
-			case i < 0:
-			case tie == jobs.Clear:
-				tie, found.why = jobs.Related, why+", because it may belong to "+rivals[i].Name
-			case rivals[i].wouldTake(j): // it has not searched for its jobs since this one has come
-				found.owner = rivals[i].Name
-			default:
-				found.rival = rivals[i].Name
-			}
+			tie = found.weigh(tie, rivals)
 		}
-		if tie >= jobs.Clear {
+		if tie >= jobs.Uses {
 			v.follow = append(v.follow, found)
 		} else if tie == jobs.Related {
 			v.stay = append(v.stay, found)
@@ -99,6 +90,28 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 		return slices.ContainsFunc(v.follow, func(j foundJob) bool { return j.IsNamed(name) })
 	})
 	return v, nil
+}
+
+// weigh returns how closely j belongs to a workload, given its tie to that and the host's other services.
+func (j *foundJob) weigh(tie jobs.Tie, rivals []service) jobs.Tie {
+	i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear })
+	switch {
+	case i < 0 && tie == jobs.Uses: // the workloads that it uses move together, and other services would stay
+		i = slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs == jobs.Uses && !o.isWorkload })
+		if i < 0 {
+			return tie
+		}
+		j.why += ", because it uses " + rivals[i].Name + " too"
+	case i < 0:
+		return tie
+	case tie == jobs.Clear:
+		j.why += ", because it may belong to " + rivals[i].Name
+	case rivals[i].wouldTake(j.Candidate): // it has not searched for its jobs since this one has come
+		j.owner = rivals[i].Name
+	default:
+		j.rival = rivals[i].Name
+	}
+	return jobs.Related
 }
 
 // wouldTake reports whether a job that clearly belongs to the service follows it.

@@ -66,10 +66,13 @@ func (fo *Follower) Forget(ctx context.Context, e *registry.Entry, r records.Rec
 }
 
 // ForgetSuperseded is Forget for an ended workload that another host has recovered. It keeps the files, which may be
-// newer than that host's.
+// newer than that host's, but not in their paths.
 func (fo *Follower) ForgetSuperseded(ctx context.Context, e *registry.Entry, r records.Record) error {
 	if err := fo.Here.SetRootAside(r); err != nil {
 		return err
+	}
+	if err := resources.OutdatedOn(fo.Here).Outlive(r); err != nil { // services.Controller.GuardData repeats it
+		fo.Log.Error("an outdated copy is still in its path", "workload", e.Name, "error", err)
 	}
 	return fo.Forget(ctx, e, r, resources.DropOutput)
 }

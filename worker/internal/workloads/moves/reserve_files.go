@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Wanted implements tree.TargetFiles.
@@ -25,8 +26,8 @@ func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 	return s.Receiver.Update(ctx, in)
 }
 
-// Tell implements tree.TargetFiles. It also offers what was set aside for a volume, which may hold similar files from
-// an earlier move or from a package.
+// Tell implements tree.TargetFiles. It also offers a volume's outdated copy or what was set aside for it, which may hold
+// similar files from an earlier move or from a package.
 func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -43,7 +44,11 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 		if d.Volume == nil {
 			return v, s.mover.Here.SimilarRoot(s.rec.Spec), nil
 		}
-		aside, err := d.Volume.OpenAside()
+		open := d.Volume.OpenAside
+		if old, has := resources.OutdatedOn(s.mover.Here).Latest(d.Volume.Host); has && !d.Volume.File {
+			open = old.Open
+		}
+		aside, err := open()
 		if err != nil {
 			s.mover.Log.Warn("what was set aside for a volume is not inspected", "workload", s.e.Name, "volume", d.Host, "error", err)
 		}

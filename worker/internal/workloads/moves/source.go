@@ -303,6 +303,7 @@ func (src *sourceTree) Keep(ctx context.Context, images string) error {
 		}
 		r.Raise(r.Epoch + 1)
 		r.State = workload.Fenced
+		r.Outlived = true
 		r.Kept = &records.Kept{Migration: src.id, Until: time.Now().UTC().Add(migration.KeepSourceFor), Images: images}
 		return nil
 	}, "keep")

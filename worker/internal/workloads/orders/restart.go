@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
 	"drover/worker/internal/workloads/registry"
 )
@@ -33,6 +34,9 @@ func (ex *Executor) StartAgain(ctx context.Context, name string, epoch migration
 func (ex *Executor) startAgainLocked(ctx context.Context, e *registry.Entry, epoch migration.Epoch) error {
 	r := e.Record()
 	if err := mayStartAgain(r, epoch); err != nil || r.Epoch == epoch {
+		return err
+	}
+	if err := resources.OutdatedOn(ex.Here).Reinstate(&r); err != nil {
 		return err
 	}
 	if r.Epoch = epoch; r.Alive() {

@@ -125,6 +125,9 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 	if err := mayContinue(r, epoch); err != nil {
 		return e.Status(), err
 	}
+	if err := resources.OutdatedOn(ex.Here).Reinstate(&r); err != nil {
+		return e.Status(), err
+	}
 	group := cgroup.Group(r.Place.Cgroup)
 	if r.State == workload.Fenced && !r.Spec.HasOwnNetwork() { // it has given its address up
 		if err := ex.Here.Address(r.Spec).Attach(ctx, true); err != nil {

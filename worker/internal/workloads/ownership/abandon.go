@@ -33,6 +33,7 @@ func (fe *Fencer) abandonLocked(ctx context.Context, e *registry.Entry, r record
 	}
 	fe.Log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.Name, "migration", r.Migration)
 	r.Before = workload.Fenced
+	r.Outlived = true
 	return fe.Here.Store.Put(r)
 }
 

@@ -47,10 +47,15 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 	if err := drivers.For(r.Spec).Guard.Relinquish(r); err != nil {
 		return err
 	}
-	r.Epoch = epoch
 	if keepFiles {
+		r.Epoch = epoch
 		return fe.Follower.ForgetSuperseded(ctx, e, r)
 	}
+	// The files return to their paths, from where they leave as after a move. Those whose paths are taken stay as they are.
+	if err := resources.OutdatedOn(fe.Here).Reinstate(&r); err != nil && errs.KindOf(err) != errs.Conflict {
+		return err
+	}
+	r.Epoch = epoch
 	return fe.Follower.Forget(ctx, e, r, resources.MoveAway)
 }
 

@@ -40,7 +40,8 @@ var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service 
 
 // Superseded fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
-// migration's source is abandoned. A tree at epoch or later is left alone.
+// migration's source is abandoned. A tree at epoch or later is left alone. The copy
+// is marked as outlived, so that services.Controller.GuardData moves its volumes out of their paths.
 func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := fe.Registry.Listed(name)
 	if err != nil {
@@ -53,7 +54,14 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	defer unlock()
 	r := e.Record()
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
-		return fe.Services.RetireLocked(ctx, &r, records.Relinquished)
+		if err := fe.Services.RetireLocked(ctx, &r, records.Relinquished); err != nil {
+			return err
+		}
+		if r = e.Record(); !r.Outlived {
+			r.Outlived = true
+			e.KeepLocked(r)
+		}
+		return nil
 	}
 	if r.Epoch < epoch && r.IsSource() {
 		return fe.abandonLocked(ctx, e, r)
@@ -73,6 +81,7 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 		return errors.Join(err, fe.Services.DisarmLocked(ctx, &r, false))
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
+	r.Outlived = true
 	e.KeepLocked(r)
 	fe.Log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")

@@ -1,7 +1,9 @@
 package services
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"drover/internal/errs"
@@ -15,14 +17,17 @@ import (
 )
 
 // GuardData reports volumes whose data is not in its place, or will not be after a boot. It also keeps the check that
-// systemd makes before each start in step with the records. It runs until ctx is done, apart from Guard, because a disk
-// may hang.
+// systemd makes before each start in step with the records. It moves outdated copies out of their paths. It runs
+// until ctx is done, apart from Guard, because a disk may hang.
 func (sc *Controller) GuardData(ctx context.Context) {
 	g := &guard{services: sc}
 	sc.Drift.Watch(ctx, "data", func(ctx context.Context) (problems []reason.Reason) {
+		if err := g.moveOutdated(ctx); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps outdated data from being used", err))
+		}
 		all := slices.DeleteFunc(sc.Here.Store.All(), func(r records.Record) bool { return !isSettled(r) })
 		if len(all) == 0 {
-			return nil
+			return problems
 		}
 		declared, _ := fstab.Read() // every move to this host reports that
 		for _, r := range all {
@@ -37,10 +42,27 @@ func (sc *Controller) GuardData(ctx context.Context) {
 	})
 }
 
+// moveOutdated moves the volumes of outlived copies out of their paths, and those that a move has failed to rename.
+func (g *guard) moveOutdated(ctx context.Context) (all error) {
+	outdated := resources.OutdatedOn(g.services.Here)
+	isDue := func(r records.Record) bool { return r.Outlived && (r.State == workload.Fenced || r.HasEnded()) }
+	for _, r := range g.services.Here.Store.All() {
+		if !isDue(r) {
+			continue
+		}
+		g.tryLocking(ctx, r.Spec.Name, func(_ *registry.Entry, r records.Record) {
+			if isDue(r) {
+				all = errors.Join(all, outdated.Outlive(r))
+			}
+		})
+	}
+	return cmp.Or(all, outdated.Finish())
+}
+
 // isSettled reports whether r's workload is this host's, and nothing is bringing or removing its volumes.
 func isSettled(r records.Record) bool {
 	isHere := r.State == workload.Running || r.State == workload.Stopped || r.HasEnded()
-	return isHere && r.Restoring == nil && r.Stopping != records.Relinquished
+	return isHere && r.Restoring == nil && r.Stopping != records.Relinquished && !r.Outlived
 }
 
 func dataProblem(r records.Record, declared fstab.Table) (reason.Reason, bool) {

@@ -11,13 +11,15 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
 	"drover/worker/internal/workloads/registry"
 )
 
 // RearmLeftBehind lets a unit start again that has stayed disarmed since its workload left this host. The data here may
-// be old, so without req.Confirm it only reports when that was last changed.
+// be old, so without req.Confirm it only reports when that was last changed. With it, the data returns to its paths.
 func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	if req.Unit == "" || len(req.Unit) > 255 || strings.ContainsAny(req.Unit, "/\x00") {
 		return out, errs.New(errs.Invalid, "%.80q names no unit", req.Unit)
@@ -48,7 +50,8 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 		out.Rearmed = err == nil
 		return out, err
 	}
-	if out.Data, err = LastChanges(ctx, slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...))))); err != nil || !req.Confirm {
+	dirs = slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...))))
+	if out.Data, err = sc.LastChanges(ctx, dirs); err != nil || !req.Confirm {
 		return out, err
 	}
 	for _, e := range left {
@@ -61,6 +64,9 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 		if r.State != records.Gone {
 			return out, errs.New(errs.Conflict, "service %s is just coming back to this host", e.Name)
 		}
+		if err := resources.OutdatedOn(sc.Here).PutBack(e.Name, slices.Concat(r.OldData, dirs)); err != nil {
+			return out, err
+		}
 		r.Service = records.Service{}
 		if err := sc.Here.Store.Put(r); err != nil {
 			return out, err
@@ -72,10 +78,15 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 	return out, err
 }
 
-// LastChanges returns when a file was last written in each of the directories.
-func LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+// LastChanges returns when a file was last written in each of the directories. For one that no workload of this host
+// uses, its outdated copy counts.
+func (sc *Controller) LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
 	for _, dir := range dirs {
-		all = append(all, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, dir)})
+		at := dir
+		if old, has := resources.OutdatedOn(sc.Here).Latest(dir); has && (!files.Exists(dir) || sc.Here.UserOf("", dir) == "") {
+			at = old.Path
+		}
+		all = append(all, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, at)})
 	}
 	return all, ctx.Err()
 }
