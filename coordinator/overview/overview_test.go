@@ -16,7 +16,7 @@ var noon = time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)
 func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) {
 	for want, codes := range map[string][]string{
 		"error error": {
-			reason.FailoverBlocked, reason.WorkloadCrashed, reason.ServiceDown, reason.VolumeMissing,
+			reason.FailoverBlocked, reason.WorkloadCrashed, reason.ServiceDown, reason.VolumeMissing, reason.ServerElsewhere,
 			reason.WorkloadLost, reason.WorkloadFenced, reason.OutputBlocked, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
 			reason.RecordBehind, reason.DiskFull,
 			reason.WaitsForLeader, reason.WaitsForDecision,

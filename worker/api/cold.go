@@ -58,6 +58,7 @@ func (i Inventory) ForCold() Inventory {
 		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
 		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
 		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated, Installed: i.Installed, Packages: i.Packages, Links: i.Links, Access: i.Access,
+		Servers:     i.Servers,
 		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy}, Members: i.Members,
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)

@@ -95,6 +95,8 @@ type Inventory struct {
 	// Links are the other paths by which the tree reaches its volumes. Access says who can reach the volumes.
 	Links  []VolumeLink `json:"links_to_volumes,omitempty"`
 	Access VolumeAccess `json:"access,omitzero"`
+	// Servers are those of its own host that it has connected to.
+	Servers []LocalServer `json:"local_servers,omitempty"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty"`

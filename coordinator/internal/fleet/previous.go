@@ -38,6 +38,7 @@ func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.UnitOutline = workerapi.UnitOutline{}
 	inv.Packages = nil
 	inv.Members = nil
+	inv.Servers = nil
 	inv.Access = workerapi.VolumeAccess{}
 	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
 	inv.ColdFindings = workerapi.FindingsForPrevious(inv.ColdFindings)

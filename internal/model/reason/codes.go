@@ -50,6 +50,7 @@ const (
 	RepairFailed       = "repair-failed"
 	KeeperTooOld       = "keeper-too-old"
 	VolumeMissing      = "volume-missing"
+	ServerElsewhere    = "server-elsewhere"
 	MountPending       = "mount-pending"
 	NetworkOverlaps    = "network-overlaps"
 	CertificateExpires = "certificate-expires"
@@ -188,6 +189,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
 	{KeeperTooOld, "A service has a keeper from before 0.4.0, so it gets no live move, checkpoint or new restore point until it restarts."},
 	{VolumeMissing, "The directory with a service's data is not in its place, so the service must not start."},
+	{ServerElsewhere, "A service tries to reach a local server that is on another host."},
 	{MountPending, "A service's data lies where its host is set up to mount a file system, which will hide it."},
 	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},

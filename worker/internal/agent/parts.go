@@ -36,9 +36,10 @@ func (a *Agent) makeParts() error {
 	a.workloads = p.Workloads
 	var mayMoveCold func(context.Context, workload.Status) error
 	var attached doctor.Attached
+	finder := &peers.Finder{}
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
-			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
+			Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
 			Find:   doctor.Doctor{StateDir: a.cfg.StateDir}.FindToCopy,
 			Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
@@ -55,12 +56,13 @@ func (a *Agent) makeParts() error {
 		a.workloads, mayMoveCold = h, h.MayMoveCold
 		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
 		a.oldData = h.OldData
+		finder.Memory = h.Servers()
 	}
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor
 	if a.doctor == nil {
 		a.doctor = ownDoctor{doctor.Doctor{
-			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
+			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: finder, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
 			Tunnel: a.router, Attached: attached, StateDir: a.cfg.StateDir,
 		}}
 	}

@@ -26,7 +26,7 @@ type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // caches the hashes of files that were compared
-	Peers     *peers.Finder // remembers which workloads have talked to each other
+	Peers     *peers.Finder // finds the workloads that talk to each other
 	RunDir    string        // the worker's run directory
 	StateDir  string        // the worker's state directory; without it, discovered directories are not remembered
 	// MayMoveCold fails if a tree could not be stopped and started again here.

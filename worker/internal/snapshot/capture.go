@@ -42,6 +42,8 @@ type Subject struct {
 	Configuration func(context.Context) *workerapi.Configuration
 	// Attached returns its start files and jobs. It may be nil.
 	Attached func(context.Context) (json.RawMessage, error)
+	// Servers returns the local servers that it has connected to. It may be nil.
+	Servers func() []workerapi.LocalServer
 }
 
 // capture saves a tree with its files as of one instant: most of it in rounds while the tree runs, and the rest while it

@@ -110,6 +110,9 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	}
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
 	m.Links, m.Access = c.whole.links, c.whole.access
+	if c.Servers != nil {
+		m.Servers = c.Servers()
+	}
 	if len(m.Links) > 0 {
 		m.Format = linksFormat
 	}

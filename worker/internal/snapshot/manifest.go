@@ -68,6 +68,8 @@ type Manifest struct {
 	// Links are the other paths by which it reaches its volumes. Access says who could reach the volumes.
 	Links  []workerapi.VolumeLink `json:"links,omitempty"`
 	Access workerapi.VolumeAccess `json:"access,omitzero"`
+	// Servers are those of its own host that it has connected to.
+	Servers []workerapi.LocalServer `json:"local_servers,omitempty"`
 	// Programs are what it has mapped or open of its host's programs and libraries.
 	Programs []programs.Kept    `json:"programs,omitempty"`
 	Image    *storedImage       `json:"image,omitempty"` // of a container

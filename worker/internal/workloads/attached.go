@@ -13,8 +13,14 @@ func (h *Host) Attached() *attached.Controller { return h.attached }
 // withJobs searches for the jobs of a workload that has just been started or updated, and adds them to its status.
 func (h *Host) withJobs(ctx context.Context, st workload.Status, err error) (workload.Status, error) {
 	if err == nil {
+		h.servers.Update()
 		st.Notes = append(st.Notes, h.attached.Notes(ctx, st.Name)...)
 		st.Jobs = h.attached.Jobs(st.Name)
 	}
 	return st, err
+}
+
+// handBack calls forget, which ends drover's care for a workload, and leaves its jobs and its clients to this host.
+func (h *Host) handBack(ctx context.Context, name string, forget func() error) error {
+	return h.attached.HandBack(ctx, name, func() error { return h.servers.HandBack(name, forget) })
 }

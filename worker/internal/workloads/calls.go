@@ -116,7 +116,7 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 
 // Remove calls [orders.Executor.Remove].
 func (h *Host) Remove(ctx context.Context, name string, force bool) error {
-	return h.attached.HandBack(ctx, name, func() error { return h.orders.Remove(ctx, name, force) })
+	return h.handBack(ctx, name, func() error { return h.orders.Remove(ctx, name, force) })
 }
 
 // Continue calls [orders.Executor.Continue].
@@ -142,7 +142,7 @@ func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.E
 
 // Release calls [orders.Executor.Release].
 func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) error {
-	return h.attached.HandBack(ctx, name, func() error { return h.orders.Release(ctx, name, epoch) })
+	return h.handBack(ctx, name, func() error { return h.orders.Release(ctx, name, epoch) })
 }
 
 // Superseded calls [ownership.Fencer.Superseded].

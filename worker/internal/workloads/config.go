@@ -17,6 +17,7 @@ import (
 
 // Config holds a Host's directories and dependencies.
 type Config struct {
+	Host     string // its name; without one, local connections are not recorded
 	StateDir string // records and output; survives a reboot
 	RunDir   string // keepers and images; lost in a reboot
 	CRIU     string // path of criu, "" looks in PATH

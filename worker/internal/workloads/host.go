@@ -29,6 +29,7 @@ import (
 	"drover/worker/internal/workloads/projects"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/restores"
+	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
 	"drover/worker/internal/workloads/startup"
 	"drover/worker/internal/workloads/traffic"
@@ -43,6 +44,7 @@ type Host struct {
 	// Each part uses only those above it.
 	registry   *registry.Registry
 	attached   *attached.Controller // nil in a drill
+	servers    *servers.Book        // nil in a drill
 	keepers    *keepers.Keepers
 	services   *services.Controller
 	projects   *projects.Controller
@@ -96,6 +98,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h.here.Peers.Join(stored)
+	h.servers.Update() // before a protected service is started
 	if err := h.reconciler.Run(ctx); err != nil {
 		h.Close()
 		return nil, err
@@ -110,6 +113,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
+	}
+	if h.servers != nil {
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "servers", h.servers.Check) })
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.Roots.Expire)
@@ -133,6 +139,9 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.registry = registry.New(h.here)
 	if cfg.parent == nil {
 		h.attached = attached.New(h.here, h.registry.Boot)
+	}
+	if cfg.Host != "" && cfg.parent == nil {
+		h.servers = servers.New(h.here, cfg.Host)
 	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
 	h.services = &services.Controller{
@@ -164,16 +173,17 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.mover = &moves.Mover{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
 		Follower: h.follower, Outputs: h.outputs, Dumper: h.dumper, Fit: cfg.Fit, Listening: cfg.Listening,
-		Leased: cfg.Leased, Attached: h.attached,
+		Leased: cfg.Leased, Attached: h.attached, Servers: h.servers,
 	}
 	h.capturer = &capture.Capturer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
 		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find,
-		Configuration: cfg.Configuration, Fit: cfg.Fit, Features: cfg.features, Attached: h.attached,
+		Configuration: cfg.Configuration, Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Servers: h.servers,
 	}
 	h.restorer = &restores.Restorer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
 		Reconfigured: cfg.Reconfigured, Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached,
+		Servers: h.servers,
 	}
 	h.reconciler = &startup.Reconciler{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,
@@ -187,7 +197,11 @@ func (h *Host) Close() {
 	h.here.Peers.Leave(h.here.Store)
 	h.registry.Close()
 	h.outputs.DropAll()
+	h.servers.Close()
 }
+
+// Servers returns the record of the workloads' local connections.
+func (h *Host) Servers() *servers.Book { return h.servers }
 
 // SetAside lists, sorted by path, the directories that hold files which were moved out of the way of an incoming
 // volume.

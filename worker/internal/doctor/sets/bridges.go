@@ -19,7 +19,7 @@ func onBridges(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
 		if w.Spec.IsContainer() && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
 			address, _ := base.PrefixOf(w.Spec)
-			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Address: address.Addr(), NetNS: proc.Path(w.Pid, "ns/net")})
+			all = append(all, peers.Workload{Name: w.Name, Address: address.Addr(), NetNS: proc.Path(w.Pid, "ns/net")})
 		}
 	}
 	return all

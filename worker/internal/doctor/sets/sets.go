@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
@@ -40,23 +41,24 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 		return otherPod || o.Pid == 0 || !base.Alive(o.State) || o.State == workload.Fenced
 	})
 	all := ties{}
-	set.unixTies(all, w.Name, here)
+	seen := set.unixTies(all, w.Name, here)
+	recorded := peers.Recorded(finder.Servers(), namesOf(here))
+	set.addTies(all, w.Name, recorded)
+	var named []peers.Tie
 	if !set.tree.Inv.OwnNetNS || set.tree.Spec.IsContainer() {
 		neighbours := inHostNetwork(here)
 		near := append(onBridges(here), neighbours...)
-		found, err := finder.Find(ctx, near)
+		found, err := finder.Find(ctx, near, recorded...)
 		if err != nil {
 			return err
 		}
-		loopbackTies(all, w.Name, found.Ties)
-		for _, t := range found.Ties {
-			if t.User == w.Name {
-				set.uses(t.Owner)
-			}
-		}
+		seen, named = append(seen, found.Seen...), found.Named
+		set.addTies(all, w.Name, found.Ties)
 		set.splitConnections(all, found)
 		set.checkClientsLeft(found.Ties, near, len(neighbours) > 1, set.shareAddress(here))
 	}
+	finder.Remember(w.Name, seen, named)
+	set.noteServers(finder.Servers()[w.Name])
 	set.networkTies(all, w.Name, here)
 	f := &set.tree.Findings
 	for _, other := range slices.Sorted(maps.Keys(all)) {
@@ -76,7 +78,7 @@ func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
 			address, _ := base.PrefixOf(w.Spec)
 			all = append(all, peers.Workload{
-				Name: w.Name, Epoch: w.Epoch, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr(),
+				Name: w.Name, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr(),
 				Names: func() []string { return endpointsOf(w) },
 			})
 		}
@@ -84,13 +86,34 @@ func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 	return all
 }
 
-// loopbackTies adds the ties in found that involve the named workload, as client or as server.
-func loopbackTies(all ties, name string, found []peers.Tie) {
+func namesOf(all []workload.Status) (names []string) {
+	for _, w := range all {
+		names = append(names, w.Name)
+	}
+	return names
+}
+
+// noteServers puts the tree's local servers into the inventory, and refuses for each that is no workload and would stay.
+func (set *search) noteServers(servers []workerapi.LocalServer) {
+	set.tree.Inv.Servers = servers
+	f := &set.tree.Findings
+	for _, s := range servers {
+		if s.Workload == "" && s.Host == f.Host {
+			f.Undecided(workerapi.CheckClients, s.Decision(), "adopt that too, and both move together",
+				"it connects to %s at %s, which would stay on this host", s.Program, s.At)
+		}
+	}
+}
+
+// addTies adds the ties in found that involve the named workload, as client or as server.
+func (set *search) addTies(all ties, name string, found []peers.Tie) {
 	for _, t := range found {
 		other := t.Owner
 		if t.Owner == name {
 			other = t.User
-		} else if t.User != name {
+		} else if t.User == name {
+			set.uses(t.Owner)
+		} else {
 			continue
 		}
 		switch {
@@ -136,15 +159,20 @@ func (set *search) addNeeding(other string, objections []workerapi.Finding) {
 }
 
 // unixTies finds the workloads that have the other end of one of the tree's unix sockets. Connections that survive if
-// that workload moves along get a finding of their own.
-func (set *search) unixTies(all ties, name string, here []workload.Status) {
+// that workload moves along get a finding of their own. It returns the ties whose socket has a name.
+func (set *search) unixTies(all ties, name string, here []workload.Status) (seen []peers.Tie) {
 	needs := map[string]*sockets.UnixConnections{} // by workload; "" for the rest
 	of := func(o base.Owner) *sockets.UnixConnections {
 		end, other := set.sockets.OtherEnds[o], ""
 		if i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name != name && mounts.Below(w.Cgroup, end.Cgroup) }); i >= 0 {
 			all.add(here[i].Name, "%s and %s talk over a unix socket", min(name, here[i].Name), max(name, here[i].Name))
+			tie := peers.Tie{User: here[i].Name, Owner: name, Path: o.What}
 			if end.Serves {
 				set.uses(here[i].Name)
+				tie.User, tie.Owner = name, here[i].Name
+			}
+			if (strings.HasPrefix(o.What, "/") || strings.HasPrefix(o.What, "@")) && !slices.Contains(seen, tie) {
+				seen = append(seen, tie)
 			}
 			if end.Joins {
 				other = here[i].Name
@@ -164,11 +192,12 @@ func (set *search) unixTies(all ties, name string, here []workload.Status) {
 		s.Resettable = append(s.Resettable, o)
 	}
 	if len(needs) == 0 || len(needs) == 1 && needs[""] != nil {
-		return
+		return seen
 	}
 	was := set.sockets.Unix.Refusals(set.tree.Inv)
 	set.tree.Findings.List = slices.DeleteFunc(set.tree.Findings.List, func(f workerapi.Finding) bool { return slices.Contains(was, f) })
 	for _, other := range slices.Sorted(maps.Keys(needs)) {
 		set.addNeeding(other, needs[other].Refusals(set.tree.Inv))
 	}
+	return seen
 }

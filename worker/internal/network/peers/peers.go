@@ -1,11 +1,10 @@
 // Package peers finds out which workloads of a host depend on each other: those that talk over loopback or a bridge of
-// containers, and those that use an address which moves with another. It looks at TCP sockets, and at
-// the endpoints that their settings name. Start with Finder.
+// containers, and those that use an address which moves with another. It looks at TCP sockets, at the
+// endpoints that their settings name, and at the connections that were recorded. Start with Finder.
 package peers
 
 import (
 	"context"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/socktab"
-	"drover/internal/model/migration"
 	"drover/internal/wait"
 )
 
@@ -24,8 +22,6 @@ const (
 	leastWatch = 150 * time.Millisecond
 	mostWatch  = time.Second
 	pollEvery  = 2 * time.Millisecond
-	// remembered is how long a tie counts after it was last seen.
-	remembered = time.Hour
 
 	anyState  = 1<<(unix.BPF_TCP_CLOSING+1) - 1
 	ofClients = anyState &^ (1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_FIN_WAIT2)
@@ -35,7 +31,6 @@ const (
 type Workload struct {
 	Name    string
 	Pid     int // its root, which counts only without a Cgroup
-	Epoch   migration.Epoch
 	Cgroup  string
 	Address netip.Addr // that moves with it; zero if it has none
 	NetNS   string     // the path of such a container's network
@@ -57,6 +52,8 @@ type Ends struct{ Local, Remote netip.AddrPort }
 // Found is the result of Find.
 type Found struct {
 	Ties []Tie
+	// Seen and Named are those of the ties that sockets and settings show now.
+	Seen, Named []Tie
 
 	bridges
 	listeners []listener
@@ -69,23 +66,16 @@ type listener struct {
 	owner string
 }
 
-// Finder finds ties, and remembers them while both workloads stay on this host. The zero value is ready to use.
+// Finder finds ties. The zero value is ready to use.
 type Finder struct {
-	mu   sync.Mutex
-	seen map[stay]time.Time
+	Memory Memory // may be nil
 
 	naming sync.Mutex
 	named  map[tree]names
 }
 
-// stay identifies a tie for as long as both its workloads remain on this host.
-type stay struct {
-	Tie
-	user, owner migration.Epoch
-}
-
-// Find returns the ties between these workloads.
-func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
+// Find returns the ties between these workloads. It includes those of the recorded ones that are between them.
+func (f *Finder) Find(ctx context.Context, here []Workload, recorded ...Tie) (*Found, error) {
 	found := &Found{clients: map[Ends]string{}, holders: map[netip.Addr]string{}}
 	if len(here) < 2 {
 		return found, nil
@@ -99,39 +89,17 @@ func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
 	if found.bridges, err = inspectBridges(here); err != nil {
 		return found, err
 	}
-	named, err := f.namedTies(here, found)
-	if err != nil {
+	if found.Named, err = f.namedTies(here, found); err != nil {
 		return found, err
 	}
-	found.Ties = append(f.recall(here, nil), named...)
-	fresh, err := found.watch(ctx, here)
-	found.Ties = append(f.recall(here, fresh), named...)
+	isHere := func(name string) bool {
+		return slices.ContainsFunc(here, func(w Workload) bool { return w.Name == name })
+	}
+	recorded = slices.DeleteFunc(slices.Clone(recorded), func(t Tie) bool { return !isHere(t.User) || !isHere(t.Owner) })
+	found.Ties = slices.Concat(recorded, found.Named)
+	found.Seen, err = found.watch(ctx, here)
+	found.Ties = slices.Concat(found.Seen, found.Ties)
 	return found, err
-}
-
-// recall notes the ties that were just seen, and returns all that count.
-func (f *Finder) recall(here []Workload, fresh []Tie) (all []Tie) {
-	epochs := map[string]migration.Epoch{}
-	for _, w := range here {
-		epochs[w.Name] = w.Epoch
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.seen == nil {
-		f.seen = map[stay]time.Time{}
-	}
-	maps.DeleteFunc(f.seen, func(_ stay, at time.Time) bool { return time.Since(at) > remembered })
-	for _, t := range fresh {
-		f.seen[stay{t, epochs[t.User], epochs[t.Owner]}] = time.Now()
-	}
-	for s := range f.seen {
-		user, hasUser := epochs[s.User]
-		owner, hasOwner := epochs[s.Owner]
-		if hasUser && hasOwner && s.user == user && s.owner == owner {
-			all = append(all, s.Tie)
-		}
-	}
-	return all
 }
 
 // watch polls the sockets until it knows who uses the workloads' ports, and returns the ties that it has found.

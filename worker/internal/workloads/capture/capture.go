@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/moves"
 	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
 	"drover/worker/internal/workloads/traffic"
 )
@@ -34,6 +35,7 @@ type Capturer struct {
 	Services *services.Controller
 	Follower *follow.Follower
 	Attached *attached.Controller
+	Servers  *servers.Book
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 	Mover    *moves.Mover
@@ -70,6 +72,7 @@ func (ca *Capturer) subject(ctx context.Context, r records.Record) snapshot.Subj
 		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
 		Configuration: func(ctx context.Context) *workerapi.Configuration { return ca.configuration(ctx, r) },
 		Attached:      ca.Attached.SaverOf(r).Save,
+		Servers:       func() []workerapi.LocalServer { return ca.Servers.Of(r.Spec.Name) },
 	}
 }
 

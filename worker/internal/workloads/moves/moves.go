@@ -27,6 +27,7 @@ import (
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/keepers"
 	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
 	"drover/worker/internal/workloads/traffic"
 )
@@ -40,6 +41,7 @@ type Mover struct {
 	Services *services.Controller
 	Follower *follow.Follower
 	Attached *attached.Controller
+	Servers  *servers.Book
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -165,6 +167,7 @@ func (mv *Mover) reserve(
 	if err := mv.Here.Store.Put(r); err != nil {
 		return nil, err
 	}
+	mv.Servers.Arrive(e.Name, inv.Servers, slices.Collect(maps.Keys(inv.Members)))
 	s, err := mv.reservationOf(ctx, e, r)
 	if err != nil {
 		return nil, err

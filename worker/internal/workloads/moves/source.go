@@ -244,6 +244,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	src.kept.close()
 	src.releaseChecks()
+	defer src.mover.Servers.Update() // its clients that stay must reach no successor
 	return src.settle(ctx, func(r *records.Record) error {
 		src.mover.Attached.Leaving(ctx, *r, src.id)
 		// An earlier release has begun its migration, the last attempt has failed, or a cold move has left the unit's stop

@@ -24,6 +24,7 @@ import (
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
 )
 
@@ -35,6 +36,7 @@ type Restorer struct {
 	Services *services.Controller
 	Follower *follow.Follower
 	Attached *attached.Controller
+	Servers  *servers.Book
 
 	// Reconfigured says how this host's configuration files differ from those of a restored tree. It may be nil.
 	Reconfigured func(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) ([]string, error)
@@ -145,6 +147,7 @@ func (rs *Restorer) RestoreAs(
 		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
 			return err
 		}
+		rs.Servers.Arrive(name, m.Servers, joint.From(ctx).Names())
 		x := snapshot.Restoration{Host: rs.Here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
 		if x.Set = joint.From(ctx); m.FilesOnly {
 			err = rs.startAfresh(ctx, x, r, u)

@@ -1,0 +1,295 @@
+package connects
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/link"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/kerneltypes"
+)
+
+// Rules say whose connections are seen, and which are refused.
+type Rules struct {
+	// Clients has a name for each cgroup, by its path below the root. It covers the cgroups below that too.
+	Clients map[string]string
+	Barred  []Attempt
+}
+
+// Seen is an attempt that was made at least once.
+type Seen struct {
+	Attempt
+	Barred bool
+}
+
+// maps are shared by a Watch's programs.
+type maps struct {
+	groups   *ebpf.Map // the id of a client, by groupKey
+	barred   *ebpf.Map // a set of attemptKey
+	attempts *ebpf.Map // passed or refused, by attemptKey
+}
+
+const (
+	attemptsName = "drover_attempts"
+	maxEntries   = 1 << 14
+	license      = "Dual MIT/GPL"
+)
+
+var hooks = []ebpf.AttachType{ebpf.AttachCGroupInet4Connect, ebpf.AttachCGroupInet6Connect, ebpf.AttachCgroupUnixConnect}
+
+// Watch is a set of attached programs. It is not safe for concurrent use.
+type Watch struct {
+	maps
+	// BarsUnix is false if barred connections to Unix sockets are only seen.
+	BarsUnix bool
+
+	root    *os.File
+	name    string // of its programs
+	probe   link.Link
+	clients map[uint64]string
+	earlier []Seen // by the programs that it has replaced
+
+	hasGroups map[groupKey]uint64
+	hasBarred map[attemptKey]uint64
+}
+
+func programName(owner string) string { return fmt.Sprintf("drover_%08x", uint32(idOf(owner))) }
+
+// Open attaches the programs to the cgroup root, in place of those of an earlier Watch with that owner.
+func Open(root, owner string, rules Rules) (_ *Watch, err error) {
+	w := &Watch{name: programName(owner), hasGroups: map[groupKey]uint64{}, hasBarred: map[attemptKey]uint64{}}
+	if w.root, err = os.Open(root); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			w.Close()
+		}
+	}()
+	if err := w.makeMaps(); err != nil {
+		return nil, err
+	}
+	if err := w.Set(rules); err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(int(w.root.Fd()), &st); err != nil {
+		return nil, err
+	}
+	earlier := w.attached()
+	defer closeAll(earlier)
+	if err := w.attach(assembler{kerneltypes.New(), w.maps, st.Ino}); err != nil {
+		return nil, err
+	}
+	err = w.detach(earlier)
+	if len(earlier) > 0 {
+		w.earlier = w.takeFrom(earlier[0].Program)
+	}
+	return w, err
+}
+
+func (w *Watch) makeMaps() (err error) {
+	newMap := func(name string, keySize, valueSize uint32) *ebpf.Map {
+		m, failed := ebpf.NewMap(&ebpf.MapSpec{
+			Name: name, Type: ebpf.Hash, KeySize: keySize, ValueSize: valueSize, MaxEntries: maxEntries, Flags: unix.BPF_F_NO_PREALLOC,
+		})
+		err = errors.Join(err, failed)
+		return m
+	}
+	w.groups = newMap("drover_clients", attemptAt-groupAt, 8)
+	w.barred = newMap("drover_barred", -attemptAt, 8)
+	w.attempts = newMap(attemptsName, -attemptAt, 4)
+	return err
+}
+
+func (w *Watch) attach(a assembler) error {
+	addresses := []asm.Instructions{connect4(), connect6()}
+	if _, _, w.BarsUnix = a.Bits("bpf_sock_addr_kern", "uaddrlen"); w.BarsUnix {
+		addresses = append(addresses, a.connectUnix())
+	}
+	for i, address := range addresses {
+		const allow = 1
+		spec := &ebpf.ProgramSpec{
+			Name: w.name, License: license, Type: ebpf.CGroupSockAddr, AttachType: hooks[i], Instructions: a.program(address, asIfNobodys, allow),
+		}
+		if a.Err != nil {
+			return a.Err
+		}
+		prog, err := ebpf.NewProgram(spec)
+		if err != nil {
+			spec.Instructions = a.program(address, denied, allow)
+			prog, err = ebpf.NewProgram(spec)
+		}
+		if err != nil {
+			return err
+		}
+		err = link.RawAttachProgram(link.RawAttachProgramOptions{Target: int(w.root.Fd()), Program: prog, Attach: hooks[i], Flags: unix.BPF_F_ALLOW_MULTI})
+		if err := errors.Join(err, prog.Close()); err != nil {
+			return err
+		}
+	}
+	if w.BarsUnix {
+		return nil
+	}
+	prog, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: w.name, License: license, Type: ebpf.Kprobe, Instructions: a.program(a.probeUnix(), nil, 0)})
+	if err != nil {
+		return err
+	}
+	defer prog.Close()
+	w.probe, err = link.Kprobe("unix_stream_connect", prog, nil)
+	return err
+}
+
+// attachment is a program at one of the hooks.
+type attachment struct {
+	*ebpf.Program
+	hook ebpf.AttachType
+}
+
+func closeAll(all []attachment) {
+	for _, a := range all {
+		a.Close()
+	}
+}
+
+// attached opens the programs at the root that have the Watch's name.
+func (w *Watch) attached() (all []attachment) {
+	for _, hook := range hooks {
+		found, err := link.QueryPrograms(link.QueryOptions{Target: int(w.root.Fd()), Attach: hook})
+		if err != nil {
+			continue // the kernel lacks the hook
+		}
+		for _, p := range found.Programs {
+			prog, err := ebpf.NewProgramFromID(p.ID)
+			if err != nil {
+				continue // it has just gone
+			}
+			if info, err := prog.Info(); err == nil && info.Name == w.name {
+				all = append(all, attachment{prog, hook})
+			} else {
+				prog.Close()
+			}
+		}
+	}
+	return all
+}
+
+func (w *Watch) detach(all []attachment) (err error) {
+	for _, a := range all {
+		err = errors.Join(err, link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(w.root.Fd()), Program: a.Program, Attach: a.hook}))
+	}
+	return err
+}
+
+// takeFrom returns what an earlier Watch's program has seen.
+func (w *Watch) takeFrom(prog *ebpf.Program) (all []Seen) {
+	info, err := prog.Info()
+	if err != nil {
+		return nil
+	}
+	ids, _ := info.MapIDs()
+	for _, id := range ids {
+		m, err := ebpf.NewMapFromID(id)
+		if err != nil {
+			continue
+		}
+		if info, err := m.Info(); err == nil && info.Name == attemptsName {
+			all = w.take(m)
+		}
+		m.Close()
+	}
+	return all
+}
+
+// Set replaces the rules.
+func (w *Watch) Set(rules Rules) error {
+	groups, barred := map[groupKey]uint64{}, map[attemptKey]uint64{}
+	w.clients = map[uint64]string{}
+	for cgroup, client := range rules.Clients {
+		groups[groupKeyOf(cgroup)] = idOf(client)
+		w.clients[idOf(client)] = client
+	}
+	for _, attempt := range rules.Barred {
+		for _, key := range attempt.keys() {
+			barred[key] = 1
+		}
+	}
+	return errors.Join(fill(w.barred, w.hasBarred, barred), fill(w.groups, w.hasGroups, groups))
+}
+
+// fill makes a map that has the entries in has have those in want, and keeps has up to date.
+func fill[K comparable](m *ebpf.Map, has, want map[K]uint64) error {
+	for key, value := range want {
+		if has[key] == value {
+			continue
+		}
+		if err := m.Put(key, value); err != nil {
+			return err
+		}
+		has[key] = value
+	}
+	for key := range has {
+		if _, stays := want[key]; stays {
+			continue
+		}
+		if err := m.Delete(key); err != nil {
+			return err
+		}
+		delete(has, key)
+	}
+	return nil
+}
+
+// Take returns the attempts since its last call.
+func (w *Watch) Take() []Seen {
+	all := append(w.earlier, w.take(w.attempts)...)
+	w.earlier = nil
+	return all
+}
+
+func (w *Watch) take(attempts *ebpf.Map) (all []Seen) {
+	var key attemptKey
+	var verdict uint32
+	taken := map[attemptKey]uint32{}
+	for entries := attempts.Iterate(); entries.Next(&key, &verdict); { // what an error leaves out stays for the next call
+		taken[key] = verdict
+	}
+	for key, verdict := range taken {
+		_ = attempts.Delete(key) // likewise
+		if client := w.clients[key.Client]; client != "" {
+			all = append(all, Seen{Attempt{client, key.at()}, verdict == refused})
+		}
+	}
+	return all
+}
+
+// Close leaves the programs at the root, with their rules.
+func (w *Watch) Close() {
+	if w.probe != nil {
+		w.probe.Close()
+	}
+	w.groups.Close()
+	w.barred.Close()
+	w.attempts.Close()
+	w.root.Close()
+}
+
+// Remove detaches the programs that any Watch with that owner has left at the root.
+func Remove(root, owner string) error {
+	dir, err := os.Open(root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer dir.Close()
+	w := &Watch{root: dir, name: programName(owner)}
+	all := w.attached()
+	defer closeAll(all)
+	return w.detach(all)
+}
