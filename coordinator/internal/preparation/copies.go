@@ -5,7 +5,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,11 +41,7 @@ type ownCopy struct {
 
 // unitOf returns the unit by which a workload was adopted, or "".
 func unitOf(w record.Workload) string {
-	unit := w.Spec.Find.Unit
-	if unit != "" && !strings.Contains(unit, ".") {
-		unit += ".service"
-	}
-	return unit
+	return workload.UnitName(w.Spec.Find.Unit)
 }
 
 // isJob tells the name of a job from that of a service. The unit that starts a compose project is left out.

@@ -35,6 +35,7 @@ job tick timer '[Timer]\nOnActiveSec=1\nOnUnitActiveSec=3\nAccuracySec=1ms'
 job inbox path '[Path]\nPathChanged=/var/backups/inbox'
 printf '[Socket]\nListenStream=127.0.0.1:81\n[Install]\nWantedBy=sockets.target\n' >till.socket
 printf 'AS="cron"\n* * * * * till /usr/local/bin/note $AS\n' >/etc/cron.d/till
+printf 'PLACE=hall\n' >>/etc/environment; echo '* * * * * till (sleep 2; echo "$PLACE" >>/var/backups/till/place) &' >/etc/cron.d/till-later
 install -D /usr/local/bin/note /home/till/bin/note; echo '@yearly ~/bin/note year' | crontab -u till -
 echo '0 0 31 2 * tar cf /dev/null /var/lib/till' | crontab -
 printf '#!/bin/sh\nsystemctl is-active till\n' >/etc/cron.monthly/till; chmod +x /etc/cron.monthly/till
@@ -54,7 +55,7 @@ func tillJobsAre(t *testing.T, m *cluster.Member, state string) {
 func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, tillService+tillJobs)
-	on(t, s.Beta, tillService+"echo own >/opt/till/notes")
+	on(t, s.Beta, tillService+"echo own >/opt/till/notes; echo PLACE=hall >>/etc/environment")
 	written := on(t, s.Alpha, tillCrontabs)
 	adopt := []string{"adopt", "till", "--unit", "till", "--host", "alpha"}
 	s.Refuses(t, errs.Invalid, []string{"names no job"}, append(adopt, "--job", "report")...)
@@ -87,6 +88,7 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	due := time.Now()
 	on(t, s.Beta, "date >/var/backups/inbox")
 	soon(t, s.Beta, "cd /var/backups/till; test -s cron -a -s report -a -s tick -a -s inbox")
+	soon(t, s.Beta, "cd /var/backups/till; test $(grep -cx hall place) = $(wc -l <cron)") // a missed run is as cron's own
 	for _, job := range []string{"cron", "report"} {
 		read := "cat /var/backups/till/" + job + " 2>/dev/null || true"
 		minutes := strings.Fields(on(t, s.Alpha, read) + " " + on(t, s.Beta, read))

@@ -11,6 +11,7 @@ import (
 	"drover/worker/internal/container/project"
 	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/supervisor"
 )
 
 // Service is what the jobs of a workload, or of another service, can be recognised by.
@@ -43,8 +44,10 @@ const (
 type Candidate struct {
 	Job
 	Program startfiles.Program
-	GatedBy string // the workload whose gate it has, or ""
-	Idle    bool   // it is a unit that is neither active nor enabled
+	// Credentials are those of the service that it starts.
+	Credentials []supervisor.Credential
+	GatedBy     string // the workload whose gate it has, or ""
+	Idle        bool   // it is a unit that is neither active nor enabled
 
 	packaged        bool // it has come with a package
 	transient       bool // it is a job of at(1), or a unit in /run

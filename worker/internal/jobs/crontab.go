@@ -21,20 +21,55 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// The files are those of Debian's cron(8), in the format of crontab(5).
+// The files are those of Debian's cron(8) and of cronie, in the format of crontab(5).
 const (
 	systemCrontab = "/etc/crontab"
 	userCrontabs  = "/var/spool/cron/crontabs"
-	cronProgram   = "/usr/sbin/cron"
+	// redHatCrontabs has the users' crontabs on a host without userCrontabs.
+	redHatCrontabs = "/var/spool/cron"
+	cronieHourly   = "/etc/cron.d/0hourly"
+	debianCron     = "/usr/sbin/cron"
+	cronie         = "/usr/sbin/crond"
 )
+
+// cronProgram returns the path of this host's cron daemon, which need not exist.
+func cronProgram() string {
+	if exists(cronie) && !exists(debianCron) {
+		return cronie
+	}
+	return debianCron
+}
+
+// spool returns the directory in which this host's cron reads the users' crontabs.
+func spool() string {
+	if cronProgram() == cronie && !exists(userCrontabs) {
+		return redHatCrontabs
+	}
+	return userCrontabs
+}
+
+func isUsers(file string) bool {
+	return path.Dir(file) == userCrontabs || path.Dir(file) == redHatCrontabs
+}
+
+// isRead reports whether this host's cron reads a crontab. Debian's skips names with a dot, and cronie only backups.
+func isRead(file string) bool {
+	switch {
+	case isUsers(file):
+		return path.Dir(file) == spool()
+	case cronProgram() == cronie:
+		return !slices.Contains([]string{".rpmsave", ".rpmorig", ".rpmnew"}, path.Ext(file))
+	}
+	return !strings.Contains(path.Base(file), ".")
+}
 
 func lazily(pattern string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }
 
 var (
-	crontabPath = lazily(`^(/etc/crontab|/etc/cron\.d/[\w-]+|` + userCrontabs + `/\w[\w.-]*)$`)
-	scriptPath  = lazily(`^/etc/cron\.(hourly|daily|weekly|monthly)/[\w-]+$`)
+	crontabPath = lazily(`^(/etc/crontab|/etc/cron\.d/[\w-][\w.-]*|/var/spool/cron(/crontabs)?/\w[\w.-]*)$`)
+	scriptPath  = lazily(`^/etc/cron\.(hourly|daily|weekly|monthly|yearly)/[\w-]+$`)
 	assignment  = lazily(`^\s*(\w+)\s*=\s*(.*?)\s*$`)
 	userEntry   = lazily(`^\s*(@\w+|[\d*]\S*(?:\s+\S+){4})()\s+(\S.*)$`)
 	systemEntry = lazily(`^\s*(@\w+|[\d*]\S*(?:\s+\S+){4})\s+(\S+)\s+(\S.*)$`)
@@ -44,7 +79,7 @@ var (
 
 // Places returns the files and directories that change when one of the jobs does, or when a job is added.
 func Places(all []Job) []string {
-	places := []string{systemCrontab, "/etc/cron.d", userCrontabs, "/etc/systemd/system/timers.target.wants"}
+	places := []string{systemCrontab, "/etc/cron.d", spool(), "/etc/systemd/system/timers.target.wants"}
 	for _, j := range all {
 		places = append(places, j.File)
 	}
@@ -90,7 +125,7 @@ func parseCrontab(file, text string) *crontab {
 		return c
 	}
 	entry, owner := systemEntry(), ""
-	if path.Dir(file) == userCrontabs {
+	if isUsers(file) {
 		entry, owner = userEntry(), path.Base(file)
 	}
 	for whole := range strings.Lines(text) {
@@ -158,7 +193,7 @@ func (c *crontab) add(j Job) {
 		}
 		c.retire(j)
 		fields := []string{j.Schedule, j.User, j.Command}
-		if path.Dir(c.file) == userCrontabs {
+		if isUsers(c.file) {
 			fields = []string{j.Schedule, j.Command}
 		}
 		if text = c.String(); text != "" && !strings.HasSuffix(text, "\n") {
@@ -172,10 +207,13 @@ func (c *crontab) add(j Job) {
 // cronEntries returns the lines of all of cron's files that are jobs.
 func cronEntries() (all []line) {
 	system, _ := filepath.Glob("/etc/cron.*/*")
-	users, _ := filepath.Glob(userCrontabs + "/*")
+	users, _ := filepath.Glob(spool() + "/*")
 	for _, file := range slices.Concat([]string{systemCrontab}, system, users) {
 		info, err := os.Stat(file)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > mostText || !isCrontab(file) && !(isCronScript(file) && info.Mode()&0o100 != 0) {
+		if err != nil || !info.Mode().IsRegular() || info.Size() > mostText {
+			continue
+		}
+		if isOn := isCrontab(file) && isRead(file) || isCronScript(file) && info.Mode()&0o100 != 0; !isOn {
 			continue
 		}
 		text, _ := os.ReadFile(file) // it may just have been removed
@@ -204,7 +242,7 @@ const mostText = 1 << 20
 // scheduleOfDir returns when cron runs the scripts in a directory. It is "" if anacron decides that.
 func scheduleOfDir(entries []line, dir string) string {
 	for _, l := range entries {
-		if l.job.File == systemCrontab && strings.Contains(l.job.Command, dir) && !(strings.Contains(l.job.Command, "anacron") && exists("/usr/sbin/anacron")) {
+		if (l.job.File == systemCrontab || l.job.File == cronieHourly) && strings.Contains(l.job.Command, dir) && !(strings.Contains(l.job.Command, "anacron") && exists("/usr/sbin/anacron")) {
 			return l.job.Schedule
 		}
 	}
@@ -239,6 +277,8 @@ func editClosing(file string, closed fs.FileMode, edit func(*crontab)) error {
 		f.Mode = 0o755
 	case path.Dir(file) == userCrontabs:
 		f.Mode, f.User.Name, f.Group.Name = 0o600, path.Base(file), "crontab"
+	case isUsers(file):
+		f.Mode, f.User.Name = 0o600, path.Base(file)
 	}
 	f.Mode &^= closed
 	return startfiles.Host{}.Write(f)
@@ -276,8 +316,11 @@ func (j Job) MeetsOtherScript() bool {
 
 // CheckHost fails if this host lacks what runs a job.
 func (j Job) CheckHost() error {
-	if j.File != "" && !exists(cronProgram) {
+	if j.File != "" && !exists(cronProgram()) {
 		return errs.New(errs.Refused, "job %s needs cron", j.Name())
+	}
+	if isCrontab(j.File) && !isRead(j.File) {
+		return errs.New(errs.Refused, "job %s needs a cron that reads that file", j.Name())
 	}
 	name := cmp.Or(j.User, "root")
 	if _, err := user.Lookup(name); err != nil && exec.Command("getent", "passwd", "--", name).Run() != nil {

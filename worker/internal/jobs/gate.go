@@ -185,7 +185,7 @@ func Retire(ctx context.Context, j Job) error {
 		if err != nil {
 			return err
 		}
-		return Ungate(ctx, []Job{j})
+		return cmp.Or(j.stopWaiting(ctx, u), Ungate(ctx, []Job{j}))
 	})
 }
 
@@ -230,8 +230,8 @@ func (j Job) StartUnit(ctx context.Context) error {
 			return j.showActive(ctx, u, d)
 		case err != nil || d.Active:
 			return err
-		case j.StartsWorkload && path.Ext(j.Unit) == ".socket": // systemd refuses while the service runs, which has the socket
-			return nil
+		case j.StartsWorkload && path.Ext(j.Unit) == ".socket":
+			return j.startSocket(ctx, u)
 		case j.Last.IsZero() || j.StartsWorkload:
 			return u.SetActive(ctx, j.Unit, true)
 		}

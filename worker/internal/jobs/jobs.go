@@ -28,7 +28,8 @@ type Job struct {
 	Last time.Time `json:"last,omitzero"`
 
 	// Project is the compose project that the job works for. If Unit is the service that starts it, Active says that the
-	// service is active while the project runs, and Foreground that it has a process then.
+	// service is active while the project runs, and Foreground that it has a process then. A socket unit is Active if it
+	// listens, or waits to.
 	Project    string `json:"project,omitempty"`
 	Active     bool   `json:"active,omitempty"`
 	Foreground bool   `json:"foreground,omitempty"`
@@ -82,6 +83,11 @@ func (j Job) Outline() Job {
 }
 
 func sumOf(script string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(script))) }
+
+// Sum is equal for jobs of two hosts that are the same.
+func (j Job) Sum() string {
+	return sumOf(strings.Join([]string{j.Unit, j.File, j.Schedule, j.User, j.Command, j.Script}, "\x00"))
+}
 
 // Is reports whether j and o are the same job, whatever their states.
 func (j Job) Is(o Job) bool {

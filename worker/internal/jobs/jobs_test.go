@@ -185,3 +185,12 @@ func TestAnEntryArrivesWithNoMoreReadersThanItHad(t *testing.T) {
 		}
 	}
 }
+
+func TestAUsersCrontabIsReadInEitherSpool(t *testing.T) {
+	for _, file := range []string{userCrontabs + "/shop", redHatCrontabs + "/shop"} {
+		j := parseCrontab(file, "@daily report now\n").lines[0].job
+		if j.User != "shop" || j.Command != "report now" || j.Validate() != nil {
+			t.Errorf("%s has %+v: %v", file, j, j.Validate())
+		}
+	}
+}

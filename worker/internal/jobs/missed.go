@@ -69,6 +69,8 @@ func (j Job) RunMissed(ctx context.Context) error {
 	args := []string{
 		"--quiet", "--collect", "--no-block", "--unit", j.missedUnit(), "--description", "A missed run of " + j.Name(), "--uid", j.User,
 		"-p", "Type=oneshot", "-p", "WorkingDirectory=-~", "-p", "StandardInput=data", "-p", "IgnoreSIGPIPE=no",
+		"-p", "KillMode=process", // what the entry starts in the background goes on
+		"-p", "EnvironmentFile=-/etc/environment", "-p", "EnvironmentFile=-/etc/default/locale", // as by pam_env; the entry's own come last
 		"-p", "StandardInputData=" + base64.StdEncoding.EncodeToString([]byte(input)),
 	}
 	var env []string

@@ -164,12 +164,14 @@ func cronJobs() (all []Job) {
 	return all
 }
 
+func isCron(name string) bool { return name == path.Base(debianCron) || name == path.Base(cronie) }
+
 // runsOfCron returns the runs that are under way.
 func runsOfCron() (runs []cronRun) {
 	pids, _ := proc.All() // without /proc nothing else works either
 	for _, pid := range pids {
 		p, err := proc.Stat(pid)
-		if err != nil || p.Comm != "cron" && p.Comm != "run-parts" {
+		if err != nil || !isCron(p.Comm) && p.Comm != "run-parts" {
 			continue
 		}
 		children := proc.Children(pid) // later ones feed its input, or mail its output
@@ -177,13 +179,13 @@ func runsOfCron() (runs []cronRun) {
 			continue
 		}
 		r := cronRun{fork: pid, args: listOf(children[0], "cmdline"), began: time.Now().Add(-p.Age())}
-		if child, err := proc.Stat(children[0]); err != nil || child.Zombie() || child.Comm == "cron" { // p is the daemon
+		if child, err := proc.Stat(children[0]); err != nil || child.Zombie() || isCron(child.Comm) { // p is the daemon
 			continue
 		}
 		if p.Comm == "run-parts" {
 			r.parts = listOf(pid, "cmdline")
 		} else if daemon, err := proc.Stat(p.Parent); err == nil {
-			r.atBoot = daemon.Comm != "cron" || daemon.Age()-p.Age() < bootsWithin // or the daemon has been restarted since
+			r.atBoot = !isCron(daemon.Comm) || daemon.Age()-p.Age() < bootsWithin // or the daemon has been restarted since
 		}
 		for _, variable := range listOf(children[0], "environ") {
 			if name, is := strings.CutPrefix(variable, "LOGNAME="); is {

@@ -17,7 +17,8 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// Survey returns this host's entries of cron and at, its active timer and path units, and the units named in also.
+// Survey returns this host's entries of cron and at, its active timer and path units, its users' own, and
+// the units named in also.
 func Survey(ctx context.Context, units supervisor.Units, also []string) (all []Candidate, err error) {
 	names, err := units.List(ctx, "active", "*.timer", "*.path")
 	if err != nil {
@@ -35,6 +36,10 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 			all = append(all, c)
 		}
 	}
+	return slices.Concat(all, cronCandidates(), atJobs(atSpool), userJobs()), nil
+}
+
+func cronCandidates() (all []Candidate) {
 	shipped := sync.OnceValue(configuration.Host{}.Shipped)
 	for _, l := range cronEntries() {
 		c := Candidate{Job: l.job, GatedBy: l.gatedBy, text: l.job.Script}
@@ -50,7 +55,7 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 		}
 		all = append(all, c.withScripts())
 	}
-	return append(all, atJobs(atSpool)...), nil
+	return all
 }
 
 func homeOf(name string) string {
@@ -73,7 +78,7 @@ func (j Job) asProgram(home string) startfiles.Program {
 	for i, word := range words {
 		words[i] = j.expand(word, home)
 	}
-	p := startfiles.Program{IsJob: true, Dir: cmp.Or(j.environment()["HOME"], home), Commands: [][]string{words[1:], words[:1], {cronProgram}}}
+	p := startfiles.Program{IsJob: true, Dir: cmp.Or(j.environment()["HOME"], home), Commands: [][]string{words[1:], words[:1], {cronProgram()}}}
 	if len(words) > 2 && words[1] == "cd" {
 		if p.Dir = path.Join(p.Dir, words[2]); path.IsAbs(words[2]) {
 			p.Dir = words[2]
@@ -91,6 +96,10 @@ func describeUnit(ctx context.Context, units supervisor.Units, name string, want
 		return Candidate{}, err
 	}
 	c := Candidate{Job: Job{Unit: name, Starts: d.Starts, Enabled: d.Enabled}, Idle: !d.Active && !d.Enabled}
+	if c.isOwnSocket() {
+		c.Active = d.Active || c.Waits()
+		c.Idle = c.Idle && !c.Active
+	}
 	c.transient = strings.HasPrefix(d.File, "/run/")
 	if c.packaged = startfiles.IsPackaged(d.File) && !strings.Contains(name, "@"); c.packaged && !wanted {
 		return c, nil
@@ -101,10 +110,29 @@ func describeUnit(ctx context.Context, units supervisor.Units, name string, want
 	service, err := units.Describe(ctx, d.Starts)
 	c.User, c.requires, c.wants = service.User, slices.Concat(d.Requires, service.Requires), service.Wants
 	c.calls = callsOfUnit(service)
-	c.Program = startfiles.Program{
-		IsJob: true, Commands: service.Commands, Dir: service.Dir, Files: slices.Concat(d.LocalPaths(), service.LocalPaths(), service.VariableFiles),
+	c.Program = startfiles.Program{IsJob: true, Commands: service.Commands, Dir: service.Dir, Files: slices.Concat(d.LocalPaths(), service.StartPaths())}
+	c.Credentials = service.Credentials
+	c = c.withScripts()
+	handlers, failed := units.Handlers(ctx, d, service)
+	for _, h := range handlers {
+		c.Program.Files = append(c.Program.Files, h.StartPaths()...)
+		c.Program.Commands = append(slices.Clone(c.Program.Commands), h.Commands...)
 	}
-	return c.withScripts(), err
+	return c, cmp.Or(err, failed)
+}
+
+// Local returns the jobs of cron and at and the enabled units of any type that no package has brought or enabled.
+func Local() (all []Candidate) {
+	for _, name := range supervisor.EnabledByHand() {
+		all = append(all, Candidate{Unit: name})
+	}
+	for _, c := range cronCandidates() {
+		runsDirectory := c.File == systemCrontab && strings.Contains(c.Command, "run-parts") && strings.Contains(c.Command, "/etc/cron.")
+		if !c.packaged && !runsDirectory {
+			all = append(all, c)
+		}
+	}
+	return append(all, atJobs(atSpool)...)
 }
 
 // withScripts adds the text of the local scripts that c's commands name.

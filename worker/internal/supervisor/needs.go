@@ -15,7 +15,7 @@ import (
 type StartNeeds struct {
 	Commands      [][]string // of all Exec…= settings; each begins with its program
 	Dir           string     // WorkingDirectory=
-	Files         []string   // environment files, drop-ins, and last the unit's own file
+	Files         []string   // environment files, credentials, drop-ins, and last the unit's own file
 	Users, Groups []string   // names or numbers
 	Requires      []string   // the services without which it does not start
 }
@@ -41,7 +41,7 @@ func StartNeedsOf(ctx context.Context, name string) (n StartNeeds, err error) {
 		n.Groups, _ = service["SupplementaryGroups"].([]string)
 		n.Users, n.Groups = []string{text("User")}, append(n.Groups, text("Group"))
 		dropIns := slices.DeleteFunc(u.dropIns, func(path string) bool { return !isUnitFile(u.name, path) })
-		n.Files = slices.Concat(u.variables, dropIns, []string{u.source, u.file, filepath.Join(units, u.name)}) // the last may be a link
+		n.Files = slices.Concat(u.variables, portableFiles(credentialsOf(service)), dropIns, []string{u.source, u.file, filepath.Join(units, u.name)}) // the last may be a link
 		n.Requires = slices.DeleteFunc(slices.Concat(u.requires, u.bound), func(other string) bool { return filepath.Ext(other) != ".service" })
 		return nil
 	})

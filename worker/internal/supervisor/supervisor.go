@@ -11,10 +11,10 @@ package supervisor
 import (
 	"context"
 	"strconv"
-	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/restart"
+	"drover/internal/model/workload"
 	"drover/worker/internal/container/managers"
 )
 
@@ -31,10 +31,7 @@ func Systemd(unit string) Service {
 	if unit == "" {
 		return Service{}
 	}
-	if !strings.Contains(unit, ".") {
-		unit += ".service"
-	}
-	return Service{Manager: systemdName, Name: unit}
+	return Service{Manager: systemdName, Name: workload.UnitName(unit)}
 }
 
 func (s Service) String() string { return s.Manager + "'s " + s.Name }

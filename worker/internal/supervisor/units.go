@@ -38,6 +38,7 @@ type Definition struct {
 	TriggeredBy []string // the timer, socket and path units of a service
 	Requires    []string // units without which it does not run
 	Wants       []string // units that it only wants, or follows
+	OnFailure   []string // units that its failure starts
 	Active      bool
 	Enabled     bool
 
@@ -46,6 +47,7 @@ type Definition struct {
 	Stops         [][]string // the commands of its stop
 	Variables     []string   // Environment=
 	VariableFiles []string   // EnvironmentFile=
+	Credentials   []Credential
 	User, Dir     string
 	Dirs          []string // that systemd makes for it
 	Cgroup        string
@@ -79,6 +81,7 @@ func (u Units) Describe(ctx context.Context, name string) (d Definition, err err
 	d.File, _ = general["FragmentPath"].(string)
 	d.TriggeredBy, d.Requires, d.Wants = list("TriggeredBy"), list("Requires", "Requisite", "BindsTo", "PartOf"), list("Wants", "After")
 	d.Requires = slices.DeleteFunc(d.Requires, isDataCheck) // each host makes its own
+	d.OnFailure = list("OnFailure")
 	d.Active, d.Enabled = general["ActiveState"] == "active", general["UnitFileState"] == "enabled"
 	if started := list("Triggers"); len(started) > 0 {
 		d.Starts = started[0]
@@ -115,6 +118,7 @@ func (d *Definition) readService(general, service map[string]any) {
 	state.inspectRun(general, service)
 	main, _ := service["MainPID"].(uint32)
 	dir, _ := service["WorkingDirectory"].(string)
+	d.Credentials = credentialsOf(service)
 	d.Variables, _ = service["Environment"].([]string)
 	if service["DynamicUser"] != true {
 		d.User, _ = service["User"].(string)
@@ -189,6 +193,27 @@ func (u Units) SetEnabled(ctx context.Context, name string, enabled bool) (err e
 		return errs.Wrap(err, "change whether a boot starts %s", name)
 	}
 	return u.Reload(ctx)
+}
+
+// StartPaths returns LocalPaths, and the files that systemd reads for each start: variables and portable credentials.
+func (d Definition) StartPaths() []string {
+	return slices.Concat(d.LocalPaths(), d.VariableFiles, portableFiles(d.Credentials))
+}
+
+// Handlers describes the services that the failure of any of the units starts.
+func (u Units) Handlers(ctx context.Context, of ...Definition) (all []Definition, err error) {
+	for _, d := range of {
+		for _, name := range d.OnFailure {
+			handler, err := u.Describe(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			if handler.File != "" && filepath.Ext(name) == ".service" {
+				all = append(all, handler)
+			}
+		}
+	}
+	return all, nil
 }
 
 // LocalPaths returns the files and directories with which an administrator defines or changes the unit. They need not

@@ -45,6 +45,9 @@ var (
 	unitGroup      = regexp.MustCompile(`^(?:/[^/]+\.slice)+/([^/]+\.service)(?:/|$)`)
 	// launcher matches the units in which people and schedules start programs of their own.
 	launcher = regexp.MustCompile(`^(ssh|sshd|cron|crond|cronie|atd|user|getty|serial-getty|console-getty|cloud-final)(@.*)?\.service$`)
+	// userUnit matches the cgroup of a service that a user's own systemd runs, and userHelper those that serve only logins.
+	userUnit   = regexp.MustCompile(`^/user\.slice/(user-\d+)\.slice/user@\d+\.service/app\.slice/(?:[^/]+\.slice/)*([^/]+\.service)(?:/|$)`)
+	userHelper = regexp.MustCompile(`^(dbus|gpg-agent|ssh-agent|dirmngr|keyboxd|podman|pipewire|pulseaudio|wireplumber)[.@-]`)
 	// healthCheck matches the unit in which podman runs a container's health check.
 	healthCheck = regexp.MustCompile(`^[0-9a-f]{64}[-.]`)
 )
@@ -91,7 +94,25 @@ func (h Host) Services() (all []workerapi.Service) {
 			}
 		}
 	}
+	all = append(all, h.userUnits()...)
 	slices.SortFunc(all, func(a, b workerapi.Service) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Pid-b.Pid) })
+	return all
+}
+
+// userUnits returns the services of users' own systemd, as "user-1000/bot.service". It leaves out those that are listed as a
+// program with a port, or as a container.
+func (h Host) userUnits() (all []workerapi.Service) {
+	members := map[string][]Process{}
+	for _, p := range h.Processes {
+		if m := userUnit.FindStringSubmatch(p.Cgroup); m != nil && !userHelper.MatchString(m[2]) && !healthCheck.MatchString(m[2]) {
+			members[m[1]+"/"+m[2]] = append(members[m[1]+"/"+m[2]], p)
+		}
+	}
+	for name, ps := range members {
+		if !slices.ContainsFunc(ps, func(p Process) bool { return len(p.Ports) > 0 || containerOf(p) != "" }) {
+			all = append(all, workerapi.Service{Name: name, Kind: workerapi.ServiceUnit, Pid: topmost(ps)})
+		}
+	}
 	return all
 }
 

@@ -42,6 +42,12 @@ func TestProcessesMakeUpServices(t *testing.T) {
 			{Pid: 6, Parent: 5, Cgroup: session, Comm: "nginx", Ports: tcp("0.0.0.0:443", "[::]:443", "0.0.0.0:80")},
 			{Pid: 7, Parent: 6, Cgroup: session, Comm: "worker", Ports: tcp("0.0.0.0:80")},
 		}, []string{"nginx:80 6 [80 443] pid 6"}},
+		"a user's own unit counts without a port": {[]Process{
+			{Pid: 5, Parent: 4, Cgroup: "/user.slice/user-1000.slice/user@1000.service/app.slice/bot.service"},
+			{Pid: 6, Parent: 4, Cgroup: "/user.slice/user-1000.slice/user@1000.service/app.slice/gpg-agent.service"},
+			{Pid: 7, Parent: 4, Cgroup: "/user.slice/user-1000.slice/user@1000.service/session.slice/dbus.service"},
+			{Pid: 8, Parent: 4, Cgroup: "/user.slice/user-1000.slice/user@1000.service/app.slice/web.service", Comm: "node", Ports: tcp("0.0.0.0:3000")},
+		}, []string{"node:3000 8 [3000] pid 8", "user-1000/bot.service 5 []", "user@1000.service 5 [3000] unit user@1000.service"}},
 		"what cron has started is not cron": {[]Process{
 			{Pid: 5, Parent: 1, Cgroup: "/system.slice/cron.service", Comm: "cron"},
 			{Pid: 6, Parent: 5, Cgroup: "/system.slice/cron.service", Comm: "java", Ports: tcp("[::1]:8080")},

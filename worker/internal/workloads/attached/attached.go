@@ -86,20 +86,21 @@ type state struct {
 	Differs startfiles.Set `json:"differs,omitzero"`
 	Late    []string       `json:"late,omitempty"`
 
-	name         string
-	saved        []byte         // what its file has
-	sending      startfiles.Set // becomes Sent when the workload leaves; a move that fails leaves no other copy
-	sentBy       migration.ID   // of sending
-	sentData     startfiles.Set // the sample that went with sending
-	search       dataSearch     // which has found sentData
-	ports        []int          // on which the doctor last saw the workload listen
-	isRestoring  bool
-	isRefused    bool      // by the last call of Protect
-	unitsStopped bool      // since the jobs were switched off, or the worker has started
-	unitsRetired bool      // likewise, of those that start the workload itself
-	nextSurvey   time.Time // of a protected workload's jobs
-	nextCompare  time.Time // of Differs
-	failsSince   time.Time
+	name           string
+	saved          []byte         // what its file has
+	sending        startfiles.Set // becomes Sent when the workload leaves; a move that fails leaves no other copy
+	sentBy         migration.ID   // of sending
+	sentData       startfiles.Set // the sample that went with sending
+	search         dataSearch     // which has found sentData
+	ports          []int          // on which the doctor last saw the workload listen
+	isRestoring    bool
+	isRefused      bool      // by the last call of Protect
+	unitsStopped   bool      // since the jobs were switched off, or the worker has started
+	unitsRetired   bool      // likewise, of those that start the workload itself
+	nextSurvey     time.Time // of a protected workload's jobs
+	nextCompare    time.Time // of Differs
+	socketsWaitFor int       // the root of the tree that had the sockets when their units were last asked
+	failsSince     time.Time
 }
 
 const stateFile = "attached.json"

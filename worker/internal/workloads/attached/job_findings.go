@@ -23,8 +23,12 @@ func attachJob(spec workload.Spec, entry string) string {
 // addJobs says which jobs follow a workload, and refuses for each that may need it and would stay: a backup would go on
 // succeeding with outdated data. At an adoption it leaves out the jobs of other services, which may be adopted next.
 func (f *findings) addJobs(v survey, atAdoption bool) {
+	f.addCredentials(v.Unit, v.credentials)
 	for _, j := range v.follow {
 		f.add(jobsCheck, "", "job %s follows it: %s", j.Name(), j.why)
+		if !j.StartsWorkload {
+			f.addCredentials(j.Starts, j.Credentials)
+		}
 		if err := j.CheckGate(); err != nil {
 			f.refuseMove(writeOrLeave(v.spec, j.Name()), "job %s cannot be switched off for a move: %v", j.Name(), err).Check = jobsCheck
 		}
@@ -49,6 +53,20 @@ func (f *findings) addJobs(v survey, atAdoption bool) {
 	for _, name := range v.unknown {
 		f.add(jobsCheck, "to do without it, "+attachJob(v.spec, name+workload.JobStays),
 			"job %s is attached, but this host has none of that name that can follow it", name)
+	}
+}
+
+// addCredentials refuses the credentials of a unit that no other host could hand to it.
+func (f *findings) addCredentials(unit string, all []supervisor.Credential) {
+	const check = "credentials"
+	for _, c := range all {
+		switch {
+		case c.Sealed:
+			f.undecided(check, "credential:"+c.Name, "decrypt it into /etc/credstore with systemd-creds, and name it in LoadCredential=",
+				"the credential %s of %s is sealed with this host's key, so that no other host can read it", c.Name, unit)
+		case !c.IsPortable():
+			f.undecided(check, "credential:"+c.Name, "keep it in /etc/credstore", "the credential %s of %s is read from %s, which stays on this host", c.Name, unit, c.Path)
+		}
 	}
 }
 

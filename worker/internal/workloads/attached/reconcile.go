@@ -81,13 +81,29 @@ func (c *Controller) reconcileLocked(ctx context.Context, s *state) error {
 			return err
 		}
 	}
-	if err := c.switchOnLocked(ctx, s); err != nil {
+	if err := cmp.Or(c.switchOnLocked(ctx, s), c.startSocketsLocked(ctx, s, r)); err != nil {
 		return err
 	}
 	if r.State == records.Gone && !s.Gated {
 		*s = state{name: s.name, saved: s.saved}
 	}
 	return nil
+}
+
+// startSocketsLocked starts the socket units that have waited for the end of a tree that came from another host.
+func (c *Controller) startSocketsLocked(ctx context.Context, s *state, r records.Record) (err error) {
+	if !r.HasEnded() && r.Pid == s.socketsWaitFor {
+		return nil
+	}
+	for _, j := range s.Jobs {
+		if !j.Off && j.Waits() {
+			err = errors.Join(err, j.EndWait(ctx))
+		}
+	}
+	if err == nil {
+		s.socketsWaitFor = r.Pid
+	}
+	return err
 }
 
 // addEditedLocked adds to s's jobs the cron entries that a user has edited behind their gate, which would else keep it.

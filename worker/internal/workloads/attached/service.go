@@ -22,12 +22,13 @@ import (
 // service is a workload, or another service of this host.
 type service struct {
 	jobs.Service
-	spec     workload.Spec
-	program  startfiles.Program // zero if nothing restarts it from the host's files
-	triggers []string
-	unitFile string   // that defines Unit
-	requires []string // the services without which Unit does not start
-	project  string   // its compose project, or ""
+	spec        workload.Spec
+	program     startfiles.Program // zero if nothing restarts it from the host's files
+	triggers    []string
+	unitFile    string // that defines Unit
+	credentials []supervisor.Credential
+	requires    []string // the services without which Unit does not start
+	project     string   // its compose project, or ""
 
 	isWorkload bool // only set by others
 }
@@ -52,6 +53,14 @@ func (c *Controller) describe(ctx context.Context, units supervisor.Units, r rec
 			return s, err
 		}
 		s.readUnit(d, cmp.Or(r.Pid, d.Main))
+		handlers, err := units.Handlers(ctx, d)
+		if err != nil {
+			return s, err
+		}
+		for _, h := range handlers {
+			s.program.Files = append(s.program.Files, h.StartPaths()...)
+			s.program.Commands = append(s.program.Commands, h.Commands...)
+		}
 	}
 	s.Files = c.files(r.Spec.Volumes...).Find(s.program).Roots
 	for _, at := range s.Files {
@@ -89,10 +98,11 @@ func (s *service) readProcesses(pids []int) {
 func (s *service) readUnit(d supervisor.Definition, main int) {
 	s.Unit, s.triggers, s.VariableFiles, s.Dirs = d.Name, d.TriggeredBy, d.VariableFiles, append(s.Dirs, d.Dirs...)
 	s.unitFile = d.File
+	s.credentials = d.Credentials
 	s.requires = slices.DeleteFunc(slices.Clone(d.Requires), func(unit string) bool { return path.Ext(unit) != ".service" })
 	line, _ := proc.Head(main, "cmdline") // a unit may only run a starter, such as pg_ctlcluster
 	s.program = startfiles.Program{
-		Names: []string{d.Name}, Dir: d.Dir, Files: append(d.LocalPaths(), d.VariableFiles...),
+		Names: []string{d.Name}, Dir: d.Dir, Files: d.StartPaths(),
 		Commands: append(d.Commands, strings.Split(string(line), "\x00")),
 	}
 	if startfiles.IsPackaged(d.File) {
@@ -101,7 +111,7 @@ func (s *service) readUnit(d supervisor.Definition, main int) {
 }
 
 // hostServices lists the beginnings of the names of services that run other users' programs, or only serve the host.
-var hostServices = []string{"cron.", "anacron.", "atd.", "ssh.", "user@", "getty@", "systemd-", "dbus.", "drover-"}
+var hostServices = []string{"cron.", "crond.", "cronie.", "anacron.", "atd.", "ssh.", "user@", "getty@", "systemd-", "dbus.", "drover-"}
 
 // others describes this host's workloads and running services, except one workload and its unit.
 func (c *Controller) others(ctx context.Context, units supervisor.Units, name, unit string) (all []service, err error) {

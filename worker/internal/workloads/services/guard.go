@@ -83,6 +83,9 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 				problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", err))
 			}
 		}
+		if problem, has := g.services.takeOverProblem(r); has {
+			problems = append(problems, problem)
+		}
 		if err := g.disarmFenced(ctx, r); err != nil {
 			problems = append(problems, drift.Unrepaired("what keeps the fenced copy of service "+r.Spec.Name+" from restarting", err))
 		}

@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/host/drift"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/registry"
@@ -114,10 +116,28 @@ func (sc *Controller) handToManager(ctx context.Context, e *registry.Entry, r *r
 			return false, err
 		}
 		if err := r.Service.TakeOver(ctx, r.Pid); err != nil {
+			sc.notTakenOver.Store(e.Name, failedTakeOver{r.Pid, err})
 			return false, err
 		}
+		sc.notTakenOver.Delete(e.Name)
 		sc.Log.Info("a service was taken over by its manager", "workload", e.Name, "service", r.Service.Name, "pid", r.Pid)
 	}
 	r.Place.Foreign = true // the cgroup is the manager's to remove from now on
 	return true, nil
+}
+
+// failedTakeOver is the last failure to hand a tree to its manager.
+type failedTakeOver struct {
+	pid int
+	err error
+}
+
+// takeOverProblem returns the problem that r's tree runs unsupervised. The follower keeps trying meanwhile.
+func (sc *Controller) takeOverProblem(r records.Record) (reason.Reason, bool) {
+	value, _ := sc.notTakenOver.Load(r.Spec.Name)
+	failed, has := value.(failedTakeOver)
+	if !has || failed.pid != r.Pid || !r.Alive() || !r.Service.Returns {
+		return reason.Reason{}, false
+	}
+	return drift.Unrepaired("the supervision of service "+r.Spec.Name+", which nothing would restart", failed.err), true
 }

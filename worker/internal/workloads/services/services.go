@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"drover/internal/errs"
@@ -31,6 +32,8 @@ type Controller struct {
 
 	// Drift runs periodic checks, and reports what they cannot repair. It may be nil.
 	Drift *drift.Board
+
+	notTakenOver sync.Map // a failedTakeOver, by workload
 }
 
 // AskTimeout bounds a question to a service manager.
