@@ -46,14 +46,13 @@ func TestAUnitKeepsItsCredentialsAndItsSocket(t *testing.T) {
 	on(t, s.Alpha, "rm "+dropIn+"; systemctl daemon-reload")
 
 	t.Log("a take-over that fails is a problem until it succeeds")
-	on(t, s.Beta, `cd /run/systemd/system; mkdir -p word1.0.service.d
-		printf '[Unit]\nRequires=gate.service\nAfter=gate.service\n' >word1.0.service.d/gate.conf
-		printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=test -e /run/open\n' >gate.service; systemctl daemon-reload`)
+	const lacking = "/run/systemd/system/word1.0.service.d/lacking.conf"
+	on(t, s.Beta, "mkdir -p $(dirname "+lacking+"); printf '[Service]\\nLoadCredential=other:/run/none\\n' >"+lacking)
 	s.Move(t, "word", "beta")
 	if problem := s.AwaitProblem(t, reason.RepairFailed, "beta"); !strings.Contains(problem.Text, "supervision of service word") {
 		t.Errorf("the problem is %q", problem.Text)
 	}
-	on(t, s.Beta, "touch /run/open")
+	on(t, s.Beta, "rm "+lacking)
 	s.AwaitNoProblem(t, reason.RepairFailed, "beta")
 	soon(t, s.Beta, asksWord+" | grep -x '"+answer+"'")
 
@@ -73,4 +72,11 @@ func TestAUnitKeepsItsCredentialsAndItsSocket(t *testing.T) {
 	soon(t, s.Alpha, "systemctl is-active word1.0 && systemctl show -P Wants word1.0 | grep word1.0.socket")
 	on(t, s.Alpha, "systemctl restart word1.0; "+asksWord)
 	soon(t, s.Beta, "! systemctl is-active word1.0.socket")
+
+	t.Log("a socket unit that it requires does not take its address")
+	on(t, s.Alpha, "printf '[Unit]\\nRequires=word1.0.socket\\n' >>/etc/systemd/system/word1.0.service; systemctl daemon-reload")
+	answer = on(t, s.Alpha, asksWord)
+	s.Move(t, "word", "beta")
+	soon(t, s.Beta, "systemctl is-active word1.0 && systemctl show -P Wants word1.0 | grep word1.0.socket")
+	on(t, s.Beta, asksWord+" | grep -x '"+answer+"'")
 }

@@ -230,8 +230,8 @@ func (j Job) StartUnit(ctx context.Context) error {
 			return j.showActive(ctx, u, d)
 		case err != nil || d.Active:
 			return err
-		case j.StartsWorkload && path.Ext(j.Unit) == ".socket":
-			return j.startSocket(ctx, u)
+		case j.StartsWorkload && path.Ext(j.Unit) == ".socket": // the service may have the socket; see sockets.go
+			return nil
 		case j.Last.IsZero() || j.StartsWorkload:
 			return u.SetActive(ctx, j.Unit, true)
 		}

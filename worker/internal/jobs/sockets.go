@@ -27,27 +27,30 @@ func (j Job) waitingDropIn() string {
 // Waits reports whether the job is a socket unit that waits for the end of its service.
 func (j Job) Waits() bool { return j.isOwnSocket() && exists(j.waitingDropIn()) }
 
-// startSocket starts the socket unit of a workload's own service, or makes it wait.
-func (j Job) startSocket(ctx context.Context, u supervisor.Units) error {
-	service, err := u.Describe(ctx, j.Starts)
-	switch {
-	case err != nil || !j.Active || j.Waits():
-		return err
-	case service.Busy:
-		return cmp.Or(writeDropIn(j.waitingDropIn(), fmt.Sprintf(wantsSocket, j.Unit)), u.Reload(ctx))
+// Wait makes the socket unit of a workload's own service wait, unless it listens or is not meant to.
+func (j Job) Wait(ctx context.Context) error {
+	if !j.isOwnSocket() || !j.StartsWorkload || !j.Active || j.Waits() {
+		return nil
 	}
-	return u.SetActive(ctx, j.Unit, true)
+	return withUnits(ctx, func(u supervisor.Units) error {
+		socket, err := u.Describe(ctx, j.Unit)
+		if err != nil || socket.Active {
+			return err
+		}
+		return cmp.Or(writeDropIn(j.waitingDropIn(), fmt.Sprintf(wantsSocket, j.Unit)), u.Reload(ctx))
+	})
 }
 
-// EndWait starts a socket unit that waits, unless its service still runs without it.
-func (j Job) EndWait(ctx context.Context) error {
+// EndWait starts a socket unit that waits, unless its service still runs without it. hasTree says that the workload has
+// processes, of which systemd may not know yet.
+func (j Job) EndWait(ctx context.Context, hasTree bool) error {
 	return withUnits(ctx, func(u supervisor.Units) error {
 		socket, err := u.Describe(ctx, j.Unit)
 		if err != nil {
 			return err
 		}
 		service, err := u.Describe(ctx, j.Starts)
-		if err != nil || !socket.Active && service.Busy {
+		if err != nil || !socket.Active && (hasTree || service.Busy) {
 			return err
 		}
 		if !socket.Active {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -106,12 +107,20 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	if err := reload(ctx, c); err != nil {
 		return err
 	}
-	how, err := startUnit(ctx, c, name, cmp.Or(s.ifMonitor("ignore-dependencies"), "replace")) // image, networks and volumes exist already
+	mode := cmp.Or(s.ifMonitor("ignore-dependencies"), "replace") // image, networks and volumes exist already
+	hasSocket := mode == "replace" && slices.ContainsFunc(u.triggers, func(by string) bool { return filepath.Ext(by) == ".socket" })
+	if hasSocket { // its socket unit would take the address from the tree, unless the service is active first
+		mode = "ignore-dependencies"
+	}
+	how, err := startUnit(ctx, c, name, mode)
 	if err != nil {
 		return err
 	}
 	if u, err = inspectUnit(ctx, c, name); err == nil && u.main != root {
 		err = errs.New(errs.Failed, "its start ended as %q, and its main process is %d", how, u.main).WithNext("see `systemctl status %s`", name)
+	}
+	if err == nil && hasSocket {
+		_, err = c.StartUnitContext(ctx, name, "replace", nil) // this starts only its dependencies
 	}
 	return err
 }

@@ -14,16 +14,23 @@ import (
 
 // Leaving is the result of drover release --all.
 type Leaving struct {
-	DryRun    bool       `json:"dry_run,omitempty"`
-	Workloads []Released `json:"workloads"`
-	SetAside  []AsideOn  `json:"set_aside,omitempty"`
-	Silent    []string   `json:"silent,omitempty"` // hosts whose part of the lists may be incomplete
+	DryRun    bool        `json:"dry_run,omitempty"`
+	Workloads []Released  `json:"workloads"`
+	SetAside  []AsideOn   `json:"set_aside,omitempty"`
+	OldData   []OldDataOn `json:"old_data,omitempty"` // only what was renamed
+	Silent    []string    `json:"silent,omitempty"`   // hosts whose part of the lists may be incomplete
 }
 
 // AsideOn is a path that was set aside on a host.
 type AsideOn struct {
 	Host string `json:"host"`
 	workerapi.SetAside
+}
+
+// OldDataOn is an outdated copy on a host.
+type OldDataOn struct {
+	Host string `json:"host"`
+	workerapi.OldData
 }
 
 // Released says what has become of one workload, or would in a dry run.
@@ -70,6 +77,11 @@ func (v *Leaving) AddHosts(hosts []api.Host) {
 		}
 		for _, a := range h.Facts.SetAside {
 			v.SetAside = append(v.SetAside, AsideOn{h.Name, a})
+		}
+		for _, d := range h.Facts.OldData {
+			if strings.Contains(d.Path, ".drover-moved") {
+				v.OldData = append(v.OldData, OldDataOn{h.Name, d})
+			}
 		}
 	}
 }
@@ -122,6 +134,9 @@ func (v *Leaving) writeFiles(w io.Writer) {
 	var rows [][]string
 	for _, a := range v.SetAside {
 		rows = append(rows, []string{a.Host, a.Path, "set aside for " + a.Workload})
+	}
+	for _, d := range v.OldData {
+		rows = append(rows, []string{d.Host, d.Path, "old data of " + d.Workload})
 	}
 	for _, r := range v.Workloads {
 		for _, d := range r.Files {

@@ -97,7 +97,7 @@ func (c *Controller) startSocketsLocked(ctx context.Context, s *state, r records
 	}
 	for _, j := range s.Jobs {
 		if !j.Off && j.Waits() {
-			err = errors.Join(err, j.EndWait(ctx))
+			err = errors.Join(err, j.EndWait(ctx, r.Alive()))
 		}
 	}
 	if err == nil {
@@ -201,7 +201,7 @@ func (c *Controller) startLocked(ctx context.Context, s *state, j *jobs.Job, now
 		_, err = jobs.Gate(s.name).Put(ctx, []jobs.Job{*j})
 	}
 	if err == nil && j.Unit != "" {
-		err = j.StartUnit(ctx)
+		err = cmp.Or(j.StartUnit(ctx), j.Wait(ctx))
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "%w", err).WithNext("%s", cmp.Or(errs.NextOf(err), "drover prepare HOST installs what it needs"))
