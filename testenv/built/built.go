@@ -18,7 +18,8 @@ import (
 )
 
 // DirEnv names a folder whose programs are of the present source. They are used as they are, and missing ones are added.
-// Without it they are kept in the test bed's folder, and each process brings those that it uses up to date.
+// Without it they are kept in the checkout, also if it shares its test bed with another, and each process brings those that
+// it uses up to date.
 const DirEnv = "DROVER_PROGRAMS"
 
 // Drover is the package of the drover program.
@@ -78,11 +79,11 @@ var current sync.Map
 func Once(ctx context.Context, name string, build func(path string) error) (string, error) {
 	dir, trusted := os.Getenv(DirEnv), true
 	if dir == "" {
-		bed, err := rootfs.Testbed()
+		root, err := rootfs.ModuleRoot()
 		if err != nil {
 			return "", err
 		}
-		dir, trusted = filepath.Join(bed, "programs"), false
+		dir, trusted = filepath.Join(root, ".testbed", "programs"), false
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", errs.New(errs.Failed, "make the programs' folder: %w", err)
