@@ -36,6 +36,9 @@ type HostFacts struct {
 	OldData     []OldData       `json:"old_data,omitempty"`
 	Started     time.Time       `json:"started"` // of the worker
 	Booted      time.Time       `json:"booted,omitzero"`
+	// DecisionsSum is the Sum of the LocalDecisions that it has. Undecided are the first few of its items that need one.
+	DecisionsSum string   `json:"decisions_sum,omitempty"`
+	Undecided    []string `json:"undecided,omitempty"`
 	// CertificateUntil is when the worker's certificates expire unless renewed.
 	CertificateUntil time.Time `json:"certificate_until,omitzero"`
 	// Trusts and SignedBy are fingerprints: the authorities that the worker trusts, and the one that signed its

@@ -271,6 +271,15 @@ type Calls interface {
 	//drover:call POST /v1/prepare/copies
 	OwnCopies(ctx context.Context, units []string) ([]OwnCopy, error)
 
+	// Calls for the host's local state. A host of protocol.Previous has none of them.
+
+	// LocalState lists what the host has beyond a fresh installation of its packages.
+	//drover:call POST /v1/local
+	LocalState(ctx context.Context, q LocalQuery) (LocalState, error)
+	// DecideLocal replaces the operator's decisions about that.
+	//drover:call POST /v1/local/decisions
+	DecideLocal(ctx context.Context, d LocalDecisions) error
+
 	// Calls for transit traffic in cluster networks.
 
 	// Passing returns the host's transit traffic: the connections that it forwards for workloads on other hosts.

@@ -77,6 +77,8 @@ var table = call.Table[Calls]{
 	{Name: "SendNeeded", Method: Calls.SendNeeded, Pattern: "POST /v1/prepare/send"},
 	{Name: "ReceiveNeeded", Method: Calls.ReceiveNeeded, Pattern: "POST /v1/prepare/receive"},
 	{Name: "OwnCopies", Method: Calls.OwnCopies, Pattern: "POST /v1/prepare/copies"},
+	{Name: "LocalState", Method: Calls.LocalState, Pattern: "POST /v1/local"},
+	{Name: "DecideLocal", Method: Calls.DecideLocal, Pattern: "POST /v1/local/decisions"},
 	{Name: "Passing", Method: Calls.Passing, Pattern: "POST /v1/passing"},
 	{Name: "Connected", Method: Calls.Connected, Pattern: "POST /v1/passing/connected", Fields: []string{"workload", "connections"}},
 	{Name: "Reset", Method: Calls.Reset, Pattern: "POST /v1/passing/reset", Fields: []string{"workload", "connections"}},
@@ -268,6 +270,12 @@ func (via proxy) ReceiveNeeded(ctx context.Context, piece NeededPiece) error {
 }
 func (via proxy) OwnCopies(ctx context.Context, units []string) ([]OwnCopy, error) {
 	return call.Get[[]OwnCopy](ctx, via.Proxy, "OwnCopies", &units)
+}
+func (via proxy) LocalState(ctx context.Context, q LocalQuery) (LocalState, error) {
+	return call.Get[LocalState](ctx, via.Proxy, "LocalState", &q)
+}
+func (via proxy) DecideLocal(ctx context.Context, d LocalDecisions) error {
+	return call.Do(ctx, via.Proxy, "DecideLocal", &d)
 }
 func (via proxy) Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error) {
 	return call.Get[[]routes.Transit](ctx, via.Proxy, "Passing", &q)

@@ -56,10 +56,9 @@ func (i Inventory) ForCold() Inventory {
 		Processes: i.Processes, Files: i.Files, Mounts: i.Mounts, Sockets: i.Sockets, Accounts: i.Accounts, RSS: i.RSS, Distinct: i.Distinct,
 		OwnNetNS: i.OwnNetNS, OwnPidNS: i.OwnPidNS, MAC: i.MAC, Listeners: unconnected(i.Listeners), OwnListeners: unconnected(i.OwnListeners),
 		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
-		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
+		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container,
 		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated, Installed: i.Installed, Packages: i.Packages, Links: i.Links, Access: i.Access,
-		Servers:     i.Servers,
-		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy}, Members: i.Members,
+		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy}, Members: i.Members, Local: i.Local, Servers: i.Servers,
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
 	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })

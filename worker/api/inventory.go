@@ -85,11 +85,13 @@ type Inventory struct {
 	Terminals []string `json:"terminals,omitempty"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
 	Found []FoundVolume `json:"found,omitempty"`
-	// Configuration is nil if the workload uses no configuration files of its host.
+	// Configuration comes only from a host of protocol.Previous, and is ignored.
 	Configuration *Configuration `json:"configuration,omitempty"`
 	// Attached outlines the workload's start files and jobs, as an attached.Bundle in JSON. Jobs names the jobs.
 	Attached []byte   `json:"attached,omitempty"`
 	Jobs     []string `json:"jobs_that_follow,omitempty"`
+	// Local outlines the host's files that could go with the workload besides its volumes, as a local.Outline in JSON.
+	Local []byte `json:"local,omitempty"`
 	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
 	SingleFiles []string `json:"volumes_that_are_files,omitempty"`
 	// Links are the other paths by which the tree reaches its volumes. Access says who can reach the volumes.

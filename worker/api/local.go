@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+)
 
 // LocalState is what a host has beyond a fresh installation of its packages.
 type LocalState struct {
@@ -10,8 +14,10 @@ type LocalState struct {
 
 // LocalQuery asks a host for its LocalState.
 type LocalQuery struct {
-	// Paths asks for the files at these paths instead of the host's own items. Those that have nothing are left out.
+	// Paths asks for the files at these paths instead of the host's own items. Those that have nothing, and no history, are left out.
 	Paths []string `json:"paths,omitempty"`
+	// Except has the LocalItem.Except of all those.
+	Except []string `json:"except,omitempty"`
 }
 
 // LocalItem is one part of a host's local state.
@@ -66,4 +72,13 @@ type LocalDecisions struct {
 	Stay []string `json:"stay,omitempty"`
 	// Take comes along whatever its size, and replaces what a target has of its own.
 	Take []string `json:"take,omitempty"`
+}
+
+// Sum is equal for equal decisions, and "" for none.
+func (d LocalDecisions) Sum() string {
+	if len(d.Stay)+len(d.Take) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", d.Stay, d.Take))
+	return fmt.Sprintf("%x", sum[:8])
 }

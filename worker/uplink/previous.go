@@ -10,6 +10,7 @@ import (
 // forPrevious returns a copy of a heartbeat that a coordinator of protocol.Previous can read.
 func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	hb.Facts.OldData = nil
+	hb.Facts.DecisionsSum, hb.Facts.Undecided = "", nil
 	hb.Facts.SetAside = slices.Clone(hb.Facts.SetAside)
 	for i := range hb.Facts.SetAside {
 		hb.Facts.SetAside[i].Bytes = 0

@@ -34,11 +34,24 @@ func (p workerClient) understood(ctx context.Context, inv workerapi.Inventory) (
 	return inventoryForPrevious(inv), nil
 }
 
+// localFor returns the outline of a source's local files, or nil if the target cannot take any.
+func (f *Fleet) localFor(ctx context.Context, target string, outline []byte) ([]byte, error) {
+	if len(outline) == 0 || f.node.Level() > protocol.Previous {
+		return outline, nil
+	}
+	facts, err := f.Facts(ctx, target)
+	if err != nil || facts.Format <= protocol.Previous {
+		return nil, err
+	}
+	return outline, nil
+}
+
 func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.UnitOutline = workerapi.UnitOutline{}
 	inv.Packages = nil
 	inv.Members = nil
 	inv.Servers = nil
+	inv.Local = nil
 	inv.Access = workerapi.VolumeAccess{}
 	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
 	inv.ColdFindings = workerapi.FindingsForPrevious(inv.ColdFindings)

@@ -26,6 +26,9 @@ func (p workerClient) Open(ctx context.Context, req workerapi.OpenRequest) (st w
 		return st, err
 	}
 	if req.Role == migration.Source {
+		if req.Inventory.Local, err = p.fleet.localFor(ctx, req.Target.Host, req.Inventory.Local); err != nil {
+			return st, err
+		}
 		if req.Permit, err = p.fleet.permit(req); err != nil {
 			return st, err
 		}

@@ -90,7 +90,7 @@ func (s Spec) mayBeFound(dir string) bool {
 	if manager, _ := s.Container(); s.Find.Container != "" {
 		return VolumeName(dir) != "" || manager == Docker && MayBeBind(dir)
 	}
-	return ProgramDir(dir) != ""
+	return MayHoldData(dir)
 }
 
 // MayStayStopped returns an error unless the workload has the trait StaysStopped.

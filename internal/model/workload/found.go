@@ -25,7 +25,7 @@ var hostNames = []string{
 }
 
 // ProgramDir returns the program-specific directory that is or contains file, such as /var/lib/mysql for
-// /var/lib/mysql/ibdata1, or "". Volumes are discovered only in such directories.
+// /var/lib/mysql/ibdata1, or "".
 func ProgramDir(file string) string {
 	if path.Clean(file) != file || strings.Contains(file, ".drover-") {
 		return ""
@@ -41,6 +41,35 @@ func ProgramDir(file string) string {
 	}
 	return ""
 }
+
+// MayHoldData reports whether a path can be a discovered volume: it is no part of the system, and neither a home nor a
+// person's settings in one.
+func MayHoldData(at string) bool {
+	if ProgramDir(at) != "" || at == "/var/mail" {
+		return true
+	}
+	if !path.IsAbs(at) || path.Clean(at) != at || at == "/" || strings.Contains(at, ".drover-") {
+		return false
+	}
+	switch names := strings.Split(at[1:], "/"); names[0] {
+	case "bin", "boot", "dev", "etc", "lib", "lib32", "lib64", "opt", "proc", "run", "sbin", "srv", "sys", "tmp":
+		return false
+	case "home":
+		return len(names) > 2 && names[2] != ".ssh" && (len(names) > 3 || names[2][0] != '.')
+	case "root":
+		return len(names) > 1 && names[1] != ".ssh" && (len(names) > 2 || names[1][0] != '.')
+	case "usr":
+		return len(names) > 3 && names[1] == "local" || len(names) == 3 && names[1] == "local" && !slices.Contains(localDirs, names[2])
+	case "var":
+		return len(names) > 2 && !slices.Contains(parents, "/var/"+names[1]) && names[1] != "tmp"
+	case "media", "mnt":
+		return len(names) > 1
+	}
+	return true
+}
+
+// localDirs are the shared directories in /usr/local.
+var localDirs = []string{"bin", "etc", "games", "include", "lib", "libexec", "man", "sbin", "share", "src"}
 
 // Named returns the volumes that the user has named.
 func (s Spec) Named() (named []Volume) {

@@ -36,6 +36,7 @@ import (
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/attached"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/journal"
 	"drover/worker/uplink"
 )
@@ -51,6 +52,7 @@ type Agent struct {
 	doctor       Doctor
 	attached     session.Attached           // nil if Config.Parts has the workloads
 	jobs         *attached.Controller       // likewise
+	local        *local.Controller          // likewise
 	oldData      func() []workerapi.OldData // nil if Config.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool

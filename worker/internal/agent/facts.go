@@ -77,6 +77,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if a.oldData != nil {
 		f.OldData = a.oldData()
 	}
+	if a.local != nil {
+		f.DecisionsSum, f.Undecided = a.local.Decisions().Sum(), a.local.Undecided()
+	}
 	f.Points, f.PointsFull = a.kept.Summary(), a.kept.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {
 		f.DiskFree = free

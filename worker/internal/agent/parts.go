@@ -37,12 +37,12 @@ func (a *Agent) makeParts() error {
 	var mayMoveCold func(context.Context, workload.Status) error
 	var attached doctor.Attached
 	finder := &peers.Finder{}
+	var local doctor.Local
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
-			Find:   doctor.Doctor{StateDir: a.cfg.StateDir}.FindToCopy,
+			Find:   doctor.FindToCopy,
 			Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
-			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 			MayHaveRun: mayHaveRun(a.past),
 			OnExit:     func(st workload.Status) { a.guard.TreeEnded(st.Name) },
@@ -55,7 +55,7 @@ func (a *Agent) makeParts() error {
 		}
 		a.workloads, mayMoveCold = h, h.MayMoveCold
 		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
-		a.oldData = h.OldData
+		a.oldData, a.local, local = h.OldData, h.Local(), h.Local()
 		finder.Memory = h.Servers()
 	}
 	a.workloadCalls = a.workloads
@@ -63,7 +63,7 @@ func (a *Agent) makeParts() error {
 	if a.doctor == nil {
 		a.doctor = ownDoctor{doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: finder, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
-			Tunnel: a.router, Attached: attached, StateDir: a.cfg.StateDir,
+			Tunnel: a.router, Attached: attached, Local: local,
 		}}
 	}
 	return nil

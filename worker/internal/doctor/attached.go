@@ -6,7 +6,6 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
-	"drover/worker/internal/doctor/volumes"
 )
 
 // Attached checks the start files and jobs of workloads. Package workloads/attached documents the methods.
@@ -24,7 +23,6 @@ func (d Doctor) inspectAttached(ctx context.Context, tree *base.Tree, w workload
 		return nil, nil
 	}
 	found, paths, err := d.Attached.Inspect(ctx, w, &tree.Inv)
-	volumes.DropStaying(&tree.Findings, paths)
 	tree.Findings.List = append(tree.Findings.List, found...)
 	return paths, err
 }

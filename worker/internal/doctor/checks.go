@@ -97,9 +97,6 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
 		return errs.Wrap(err, "look at the memory of service %s", w.Name)
 	}
-	if err := services.InspectConfiguration(ctx, tree); err != nil {
-		return errs.Wrap(err, "look at the configuration of service %s", w.Name)
-	}
 	if err := processes.InspectSettings(tree, w); err != nil {
 		return errs.Wrap(err, "look at the settings of service %s", w.Name)
 	}
@@ -166,7 +163,6 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 		services.CheckUnit(f, inv, dst.services.Unit)
 	}
 	dst.services.CheckHardening(f, inv)
-	dst.services.CheckConfiguration(f, inv)
 	dst.sockets.CheckLogSockets(f, inv)
 	services.CheckHostServices(f, inv, services.Provides)
 	machine.CheckWorker(f, dst.machine.Caps)
@@ -193,7 +189,6 @@ func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 		services.CheckUnitForStart(f, inv, dst.services.Unit)
 	}
 	dst.services.CheckHardening(f, inv)
-	dst.services.CheckConfiguration(f, inv)
 	machine.CheckWorker(f, dst.machine.Caps)
 	return f.List
 }

@@ -16,7 +16,7 @@ import (
 
 // aboutStarts are the checks of a source that count for a cold move. Such a check marks those of its findings that
 // concern only a dump or a restore with OnlyLive.
-var aboutStarts = []string{"clients", "cold", "configuration", "container", "service manager", "set", "volumes", "worker"}
+var aboutStarts = []string{"clients", "cold", "container", "service manager", "set", "volumes", "worker"}
 
 // ofTargets are the checks that only a target makes. checkColdTarget chooses among them.
 var ofTargets = []string{"address", "capabilities", "cpu", "criu", "directories", "disk", "hardening", "kernel", "name", "pids", "ports", "root", "users"}

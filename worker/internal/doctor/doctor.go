@@ -28,13 +28,14 @@ type Doctor struct {
 	Digests   *digest.Cache // caches the hashes of files that were compared
 	Peers     *peers.Finder // finds the workloads that talk to each other
 	RunDir    string        // the worker's run directory
-	StateDir  string        // the worker's state directory; without it, discovered directories are not remembered
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
 	// Tunnel tests cluster networks. If it is nil, this host refuses workloads that are in one.
 	Tunnel Tunnel
 	// Attached checks start files and jobs. It may be nil.
 	Attached Attached
+	// Local checks the local files. It may be nil.
+	Local Local
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -83,6 +84,9 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	if err == nil {
 		err = d.checkSource(ctx, in, w, here)
 	}
+	if err == nil {
+		err = d.inspectLocal(ctx, in.tree, w)
+	}
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
@@ -110,13 +114,18 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 			return nil, errs.Wrap(err, "compare the start files of service %s on %s", inv.Workload, facts.Name)
 		}
 	}
+	local, comes, err := d.expectLocal(ctx, facts.Name, &inv)
+	if err != nil {
+		return nil, err
+	}
 	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
 	dst.services.Expect(inv, carried)
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take service %s", facts.Name, inv.Workload)
 	}
 	found, err := d.checkTarget(ctx, inv, dst)
-	return workerapi.Decide(append(found, attached...), inv.Spec), err
+	found = withoutDecisions(append(found, attached...), base.Differs, comes)
+	return workerapi.Decide(append(found, local...), inv.Spec), err
 }
 
 // host returns this host's workloads and the facts about the host itself.

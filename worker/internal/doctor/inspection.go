@@ -77,7 +77,11 @@ func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here 
 	var found discover.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
-		if found, err = volumes.FindForMove(ctx, in.tree, w, here, volumes.HistoryOf(d.StateDir, w.Name)); err != nil {
+		changed, err := d.changedBy(ctx, w)
+		if err == nil {
+			found, err = volumes.FindForMove(ctx, in.tree, w, here, changed)
+		}
+		if err != nil {
 			return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"drover/internal/errs"
-	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 )
@@ -14,8 +13,6 @@ import (
 type Setup struct {
 	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
 	Container *container.Saved     `json:"container,omitempty"`
-	// Configuration is only compared with that of the restoring host.
-	Configuration *workerapi.Configuration `json:"configuration,omitempty"`
 }
 
 // Images returns the ids of the images that are stored with a container, its own first.

@@ -28,6 +28,8 @@ const (
 	// Tmp and VarTmp are the directories of sandbox.Private.
 	Tmp    = Root + 5
 	VarTmp = Root + 6
+	// Local is the host's "/", as far as it has local files that go with the tree (package workloads/local).
+	Local = Root + 7
 	// HostShm and HostTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package shmfiles).
 	HostShm = Root + 20
 	HostTmp = Root + 21
@@ -46,6 +48,9 @@ type Dir struct {
 	// Skip selects the paths that are not the workload's. It may be nil.
 	Skip   func(path string) bool
 	Picked bool // see mirror.Volume
+	// Unchanged and Touched are those of mirror.Volume, and may be nil.
+	Unchanged func(dir string) bool
+	Touched   func(path string)
 	// Opener opens the directory. If Opener is nil, Host is opened.
 	Opener func() (*os.File, error)
 	// Volume is nil unless the directory is one of the spec's volumes.
@@ -137,7 +142,8 @@ func (d Dir) Open() (mirror.Volume, error) {
 
 // OpenCopy opens the directory for receiving files.
 func (d Dir) OpenCopy() (v mirror.Volume, err error) {
-	if v = (mirror.Volume{Number: d.Number, Skip: d.Skip, Picked: d.Picked, About: d.About}); v.Skip == nil {
+	v = mirror.Volume{Number: d.Number, Skip: d.Skip, Picked: d.Picked, Unchanged: d.Unchanged, Touched: d.Touched, About: d.About}
+	if v.Skip == nil {
 		v.Skip = Nothing
 	}
 	if d.Opener != nil {

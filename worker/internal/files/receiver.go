@@ -21,7 +21,16 @@ type Receiver struct {
 	// Staging finds where the tree's tmpfs mounts are staged. It is nil if the tree has none of its own.
 	Staging func(context.Context) (tmpfs.Place, error)
 
+	// Local takes the directory of that number. It is nil unless the source has offered local files.
+	Local LocalArrival
+
 	inMemory atomic.Int64
+}
+
+// LocalArrival is local.Arrival.
+type LocalArrival interface {
+	Open(ctx context.Context, about string) (mirror.Volume, error)
+	Install(ctx context.Context) error
 }
 
 // InMemory returns the size of the received tmpfs files, in bytes.
@@ -40,6 +49,9 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 		}
 	}()
 	err := mirror.Apply(ctx, in, func(c mirror.Copy) (mirror.Volume, error) {
+		if c.Number == Local && r.Local != nil {
+			return r.Local.Open(ctx, c.About)
+		}
 		if d, listed := r.List.Find(c.Number); listed {
 			if (d.About == mirror.Part) != (c.About == mirror.Part) {
 				return mirror.Volume{}, errs.New(errs.Conflict, "%s was a file and is a directory now, or the reverse", d.Host).WithNext("restart the service")
@@ -56,6 +68,9 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 	})
 	if err == nil {
 		err = r.settle(mounts)
+	}
+	if err == nil && r.Local != nil {
+		err = r.Local.Install(ctx)
 	}
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return errs.New(errs.KindOf(err), "update the files of service %s: %w", r.Workload, err)

@@ -120,6 +120,23 @@ func CopyOnce(ctx context.Context, from []mirror.Volume, apply func(in io.Reader
 	return Pipe(func(out io.Writer) error { _, err := source.Pass(ctx, from, opts, out); return err }, apply)
 }
 
+// Unpack fills the directories that open returns from stored copies, which are all encrypted or all plain.
+func Unpack(ctx context.Context, stored []mirror.Volume, open func(mirror.Copy) (mirror.Volume, error)) error {
+	if len(stored) > 0 && stored[0].Key == nil {
+		return CopyOnce(ctx, stored, func(in io.Reader) error { return mirror.Apply(ctx, in, open) })
+	}
+	for _, from := range stored {
+		to, err := open(mirror.Copy{Number: from.Number})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(mirror.Unpack(ctx, from, to), to.Dir.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Pipe streams what send writes to apply, and returns the error of the one that failed first.
 func Pipe(send func(io.Writer) error, apply func(io.Reader) error) error {
 	r, w := io.Pipe()

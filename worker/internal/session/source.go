@@ -169,6 +169,9 @@ func (s *source) work(ctx context.Context) error {
 	if err := s.files.sendAttached(ctx); err != nil {
 		return err
 	}
+	if err := s.files.offerLocal(ctx); err != nil { // after the accounts, which own the files
+		return err
+	}
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}

@@ -72,5 +72,9 @@ func (t *target) answerFiles(ctx context.Context, conn io.ReadWriter) error {
 		_, _ = in.Discard(1) // cannot fail after Peek
 		return t.answerAttached(ctx, readWriter{in, conn})
 	}
+	if first, err := in.Peek(1); err == nil && first[0] == askLocal {
+		_, _ = in.Discard(1) // cannot fail after Peek
+		return t.reservation.Files().TakeLocal(ctx, t.req.Inventory, readWriter{in, conn})
+	}
 	return t.reservation.Files().Tell(ctx, readWriter{in, conn})
 }

@@ -38,12 +38,20 @@ type Subject struct {
 	Record records.Record // with its discovered directories
 	Engine engine.Engine  // that dumps it
 	CRIU   string         // its version
-	// Configuration outlines the files that configure it on this host. It may be nil.
-	Configuration func(context.Context) *workerapi.Configuration
 	// Attached returns its start files and jobs. It may be nil.
 	Attached func(context.Context) (json.RawMessage, error)
 	// Servers returns the local servers that it has connected to. It may be nil.
 	Servers func() []workerapi.LocalServer
+	// Local picks the host's files that go with it besides. It may be nil.
+	Local LocalFiles
+}
+
+// LocalFiles is local.Sender.
+type LocalFiles interface {
+	Sort(ctx context.Context, r records.Record) error
+	Listed() files.Dir
+	Dir(ctx context.Context, when mirror.When) (files.Dir, error)
+	Stored() (outline json.RawMessage, isNeeded bool, err error)
 }
 
 // capture saves a tree with its files as of one instant: most of it in rounds while the tree runs, and the rest while it
@@ -149,6 +157,13 @@ func (c *capture) writers() []int {
 // sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
 func (c *capture) sendFiles(ctx context.Context, options mirror.PassOptions, out io.Writer) error {
 	list, name := c.list(), c.Record.Spec.Name
+	if c.Local != nil {
+		dir, err := c.Local.Dir(ctx, options.When)
+		if err != nil {
+			return err
+		}
+		list = append(list, dir)
+	}
 	send := func(out io.Writer) error {
 		found, err := c.sender.Pass(ctx, list, c.writers, options, out)
 		if found.Scanned != nil {

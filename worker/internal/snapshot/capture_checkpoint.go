@@ -24,10 +24,16 @@ func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, err
 	c.copies = dir
 	err := CheckOutsideVolumes(s.Host, dir.Path(), s.Record)
 	if err == nil {
-		err = dir.makeCopies(ctx, c.list())
+		err = c.askManager(ctx)
 	}
 	if err == nil {
-		err = c.askManager(ctx)
+		err = c.sortLocal(ctx)
+	}
+	if list := c.list(); err == nil {
+		if c.Local != nil {
+			list = append(list, c.Local.Listed())
+		}
+		err = dir.makeCopies(ctx, list)
 	}
 	if err == nil {
 		err = c.rounds(ctx, nil, 1)

@@ -67,6 +67,9 @@ func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Co
 	if err := p.askManager(ctx); err != nil {
 		return err
 	}
+	if err := p.sortLocal(ctx); err != nil {
+		return err
+	}
 	p.held.reset()
 	p.tracked.stops, p.tracked.stopped = 0, 0
 	for least := leastRounds; ; least = 1 {

@@ -67,9 +67,6 @@ func (c *capture) askManager(ctx context.Context) error {
 	if err := c.describePaths(ctx); err != nil {
 		return err
 	}
-	if c.Configuration != nil {
-		c.whole.setup.Configuration = c.Configuration(ctx)
-	}
 	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
 	return nil
 }
@@ -115,6 +112,9 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	}
 	if len(m.Links) > 0 {
 		m.Format = linksFormat
+	}
+	if err := c.describeLocal(m); err != nil {
+		return err
 	}
 	if m.Spec.IsContainer() {
 		err := c.sendImage(ctx, out)

@@ -44,6 +44,8 @@ const (
 	// linksFormat is that of a workload that reaches a volume through a symbolic link. Such a host refuses it, because it
 	// would not make the link.
 	linksFormat = 8
+	// localFormat is that of a workload that needs local files of its host, which such a host would not bring.
+	localFormat = 9
 )
 
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
@@ -65,6 +67,8 @@ type Manifest struct {
 	Setup driver.Setup `json:"setup,omitzero"`
 	// Attached has its start files and jobs; see package workloads/attached.
 	Attached json.RawMessage `json:"attached,omitempty"`
+	// Local is nil unless local files of its host go with it.
+	Local *storedLocal `json:"local,omitempty"`
 	// Links are the other paths by which it reaches its volumes. Access says who could reach the volumes.
 	Links  []workerapi.VolumeLink `json:"links,omitempty"`
 	Access workerapi.VolumeAccess `json:"access,omitzero"`
@@ -155,11 +159,10 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 		m.Files = append(m.Files, f)
 		size += f.Size
 	}
-	for i := range m.Copies {
+	for _, c := range m.allCopies() {
 		if m.Point {
 			break
 		}
-		c := &m.Copies[i]
 		if c.SHA256, c.Bytes, err = dir.digestOfCopy(ctx, c.Volume); err != nil {
 			return "", 0, err
 		}
@@ -253,7 +256,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > linksFormat:
+	case err == nil && m.Format > localFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || !m.fitsItsFormat() || len(m.Files) > maxImages || !m.copiesFit():
@@ -273,7 +276,7 @@ func (m Manifest) copiesFit() bool {
 		}
 		met[c.Volume] = true
 	}
-	return true
+	return m.Local == nil || m.Local.Volume == files.Local
 }
 
 // compare finds files that are missing, changed or foreign, or that another user may still change.
@@ -309,7 +312,7 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 			return torn(dir, e.Name()+" does not belong to it")
 		}
 	}
-	for _, c := range m.Copies {
+	for _, c := range m.allCopies() {
 		if m.Point {
 			break
 		}

@@ -26,6 +26,9 @@ func PlacesIn(ctx context.Context, point repository.Source) (views []map[string]
 		return nil, workerapi.Damaged("its manifest cannot be read")
 	}
 	places := map[string]string{}
+	if m.Local != nil && m.Local.Inside != "" {
+		places["/"] = points.CopyPath(m.Local.Volume)
+	}
 	for _, c := range m.Copies {
 		if c.File {
 			if err := familyIn(ctx, point, c, places); err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -250,19 +249,7 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 		}
 		return d.OpenCopy()
 	}
-	if from.key == nil {
-		return files.CopyOnce(ctx, all, func(in io.Reader) error { return mirror.Apply(ctx, in, open) })
-	}
-	for _, stored := range all {
-		to, err := open(mirror.Copy{Number: stored.Number})
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(mirror.Unpack(ctx, stored, to), to.Dir.Close()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return files.Unpack(ctx, all, open)
 }
 
 // rescueFiles sets the volumes of a failed restore aside, because its clients may have been told of writes to them.

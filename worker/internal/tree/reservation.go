@@ -86,6 +86,8 @@ type Filling struct {
 type TargetFiles interface {
 	// Wanted returns what the source must Supply, or nil if this host's files suffice.
 	Wanted() *workerapi.Wanted
+	// TakeLocal answers SourceFiles.OfferLocal.
+	TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error
 	// Tell answers SourceFiles.Ask.
 	Tell(ctx context.Context, conn io.ReadWriter) error
 	// Update applies the output of SourceFiles.Mirror.

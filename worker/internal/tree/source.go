@@ -76,6 +76,9 @@ type SourceFiles interface {
 	// Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
 	// Mirror.
 	Supply(ctx context.Context, w workerapi.Wanted) error
+	// OfferLocal offers the host's local files to TargetFiles.TakeLocal at the other end of conn. Mirror then sends those
+	// that the target wants. For a target that cannot take any, conn is nil: it then fails if the tree needs some.
+	OfferLocal(ctx context.Context, target string, conn io.ReadWriter) error
 	// Ask asks TargetFiles.Tell at the other end of conn for earlier versions of the tree's files, before any is sent.
 	// reserve grants memory for their digests. Ask returns the bytes that the target has; after an error none of them is
 	// used.

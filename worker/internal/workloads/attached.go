@@ -2,9 +2,11 @@ package workloads
 
 import (
 	"context"
+	"time"
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/workloads/attached"
+	"drover/worker/internal/workloads/local"
 )
 
 // Attached returns what looks after the start files and jobs of this host's workloads.
@@ -14,6 +16,9 @@ func (h *Host) Attached() *attached.Controller { return h.attached }
 func (h *Host) withJobs(ctx context.Context, st workload.Status, err error) (workload.Status, error) {
 	if err == nil {
 		h.servers.Update()
+		watching, cancel := context.WithTimeout(ctx, watchWithin)
+		defer cancel()
+		h.local.Watch(watching, st.Spec)
 		st.Notes = append(st.Notes, h.attached.Notes(ctx, st.Name)...)
 		st.Jobs = h.attached.Jobs(st.Name)
 	}
@@ -24,3 +29,9 @@ func (h *Host) withJobs(ctx context.Context, st workload.Status, err error) (wor
 func (h *Host) handBack(ctx context.Context, name string, forget func() error) error {
 	return h.attached.HandBack(ctx, name, func() error { return h.servers.HandBack(name, forget) })
 }
+
+// watchWithin is how long an adoption waits for the first look at the host's files.
+const watchWithin = 10 * time.Second
+
+// Local returns the controller of the host's local files.
+func (h *Host) Local() *local.Controller { return h.local }

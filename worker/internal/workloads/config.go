@@ -39,12 +39,8 @@ type Config struct {
 	Wants func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
 	// Find discovers the directories to include in w's checkpoints and restore points. Vacant fails if a restore must
 	// not replace dir with such a directory. Both may be nil.
-	Find   func(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error)
+	Find   func(ctx context.Context, w workload.Status, here []workload.Status, changed []string) ([]string, error)
 	Vacant func(ctx context.Context, dir string) error
-	// Configuration outlines the files that configure a tree, for its checkpoints and restore points. Reconfigured says how
-	// this host's differ after a restore. Both may be nil.
-	Configuration func(ctx context.Context, spec workload.Spec, t engine.Tree, unit string) (*workerapi.Configuration, error)
-	Reconfigured  func(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) ([]string, error)
 	// Fit checks that this host can dump and restore trees. It is called before anything is changed, and may be nil.
 	Fit func() error
 	// Listening returns the listeners in the network of a process, or in the host's for 0. Cold moves need it.

@@ -24,6 +24,7 @@ import (
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
+	"drover/worker/internal/workloads/local"
 )
 
 // A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.
@@ -56,8 +57,12 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	}()
 	own.here.DrillLog = h.here.FailedLog(name)
 	var saved *container.Saved
-	var isolated workload.Spec
+	var was, isolated workload.Spec
 	set := joint.From(ctx)
+	own.restorer.ForDrill = func(ctx context.Context, stored local.Stored) (err error) {
+		own.here.DrillLocal, err = h.local.ForDrill(ctx, was, set.Names(), stored, filepath.Join(h.drillState(id), "local"))
+		return err
+	}
 	st, failed := own.restorer.RestoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
 			return err
@@ -76,7 +81,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
 			m.Spec.Address, m.Spec.Gateway, ownNetwork = saved.Address(), "", true
 		}
-		was := m.Spec
+		was = m.Spec
 		err := h.isolateSpec(m, id)
 		if isolated = m.Spec; err != nil || set == nil {
 			return err

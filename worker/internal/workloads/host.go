@@ -23,6 +23,7 @@ import (
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/keepers"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/internal/workloads/moves"
 	"drover/worker/internal/workloads/orders"
 	"drover/worker/internal/workloads/ownership"
@@ -45,6 +46,7 @@ type Host struct {
 	registry   *registry.Registry
 	attached   *attached.Controller // nil in a drill
 	servers    *servers.Book        // nil in a drill
+	local      *local.Controller    // likewise
 	keepers    *keepers.Keepers
 	services   *services.Controller
 	projects   *projects.Controller
@@ -97,6 +99,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := h.attached.Load(); err != nil {
 		return nil, err
 	}
+	if err := h.local.Load(); err != nil {
+		return nil, err
+	}
 	h.here.Peers.Join(stored)
 	h.servers.Update() // before a protected service is started
 	if err := h.reconciler.Run(ctx); err != nil {
@@ -110,6 +115,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(h.services.Guard)
 		h.here.Go(h.services.GuardData)
 		h.here.Go(h.here.Asides.Measure)
+		h.here.Go(h.local.Run)
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "local", h.local.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
@@ -143,6 +150,10 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	if cfg.Host != "" && cfg.parent == nil {
 		h.servers = servers.New(h.here, cfg.Host)
 	}
+	if cfg.parent == nil {
+		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
+		h.attached.OnStartFiles = h.local.NoteStart
+	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
 	h.services = &services.Controller{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
@@ -173,17 +184,16 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.mover = &moves.Mover{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
 		Follower: h.follower, Outputs: h.outputs, Dumper: h.dumper, Fit: cfg.Fit, Listening: cfg.Listening,
-		Leased: cfg.Leased, Attached: h.attached, Servers: h.servers,
+		Leased: cfg.Leased, Attached: h.attached, Local: h.local, Servers: h.servers,
 	}
 	h.capturer = &capture.Capturer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
 		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find,
-		Configuration: cfg.Configuration, Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Servers: h.servers,
+		Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Local: h.local, Servers: h.servers,
 	}
 	h.restorer = &restores.Restorer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Reconfigured: cfg.Reconfigured, Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached,
-		Servers: h.servers,
+		Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached, Local: h.local, Servers: h.servers,
 	}
 	h.reconciler = &startup.Reconciler{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,

@@ -121,7 +121,7 @@ func refuseMissingUnit(f *base.Findings, inv workerapi.Inventory) {
 	}
 	f.Unprepared(inv)
 	// A recovery installs any unit that is no package's.
-	f.List[len(f.List)-1].InPoints = inv.Configuration == nil || !inv.Configuration.Packaged
+	f.List[len(f.List)-1].InPoints = !slices.ContainsFunc(inv.Installed, func(file string) bool { return strings.HasSuffix(file, ".service") })
 }
 
 // CheckUnitForStart checks that this host's systemd can start the service.

@@ -10,20 +10,16 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// Target holds what a target host has of a tree's systemd unit and configuration.
+// Target holds what a target host has of a tree's systemd unit.
 type Target struct {
 	Unit supervisor.Offer // the state of the unit with the same name here
 	// Carried are the start files that come along, so that this host's do not matter.
 	Carried []string
-
-	configuration workerapi.Configuration // this host's files at the paths of the source's configuration
 }
 
-// InspectTarget asks this host's systemd for the inventory's unit, and reads the configuration files.
+// InspectTarget asks this host's systemd for the inventory's unit.
 func InspectTarget(ctx context.Context, inv workerapi.Inventory) (dst Target, err error) {
-	if dst.Unit, err = supervisor.Systemd(inv.Unit).Offer(ctx); err == nil {
-		err = dst.inspectConfiguration(ctx, inv)
-	}
+	dst.Unit, err = supervisor.Systemd(inv.Unit).Offer(ctx)
 	return dst, err
 }
 

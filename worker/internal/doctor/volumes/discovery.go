@@ -27,12 +27,12 @@ func Discovers(s workload.Spec) bool {
 
 // FindForMove discovers the directories that should move with a tree. If the tree could not move without a directory in
 // which another workload has a volume, it takes that too. The two then move only together.
-func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History) (discover.Result, error) {
-	alone, err := findVolumes(ctx, tree, w, here, h, tolerance{})
-	if err != nil || !alone.Splits {
+func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) (discover.Result, error) {
+	alone, err := findVolumes(ctx, tree, w, here, changed, tolerance{})
+	if err != nil || len(alone.Blocked) == 0 {
 		return alone, err
 	}
-	if found, err := findVolumes(ctx, tree, w, here, h, tolerance{members: true}); err != nil || !found.Splits {
+	if found, err := findVolumes(ctx, tree, w, here, changed, tolerance{members: true}); err != nil || len(found.Blocked) == 0 {
 		return found, err
 	}
 	return alone, nil
@@ -69,21 +69,18 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 
 // FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
 // new ones. It fails with errs.Refused if the tree needs files that cannot be included.
-func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History) ([]string, error) {
-	found, err := findVolumes(ctx, tree, w, here, h, tolerance{readers: true})
-	if err == nil && found.Splits { // as in FindForMove
-		found, err = findVolumes(ctx, tree, w, here, h, tolerance{readers: true, members: true})
+func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) ([]string, error) {
+	found, err := findVolumes(ctx, tree, w, here, changed, tolerance{readers: true})
+	if err == nil && len(found.Blocked) > 0 { // as in FindForMove
+		found, err = findVolumes(ctx, tree, w, here, changed, tolerance{readers: true, members: true})
 	}
 	if err != nil {
 		return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
 	}
-	if found.Splits {
-		d := found.Doubts[0]
-		return nil, errs.New(errs.Refused, "drover is not sure of %s, and so copies no directory by itself: %s", d.Path, d.Why).
-			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Doubts)))
-	}
-	if err := h.add(discover.Paths(found.Taken)); err != nil {
-		return nil, errs.Wrap(err, "record the directories of service %s", w.Name)
+	if len(found.Blocked) > 0 {
+		d := found.Blocked[0]
+		return nil, errs.New(errs.Refused, "%s cannot go with it: %s", d.Path, d.Why).
+			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Blocked)))
 	}
 	return slices.Concat(w.Spec.Found(), discover.Paths(found.Taken)), nil
 }
@@ -96,17 +93,14 @@ type tolerance struct {
 
 // findVolumes searches for the directories that belong to the tree.
 func findVolumes(
-	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History, allow tolerance,
+	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string, allow tolerance,
 ) (discover.Result, error) {
 	host, err := mounts.Own()
 	if err != nil {
 		return discover.Result{}, err
 	}
 	t := Holdings(tree)
-	if t.Earlier, err = h.read(); err != nil {
-		return discover.Result{}, err
-	}
-	t.Mentions = append(pathsInEnvironment(w.Pid, w.Spec), pathsInFiles(t.Args)...)
+	t.Changed = changed
 	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
 		if err != nil && errs.KindOf(err) != errs.Refused {
@@ -114,9 +108,6 @@ func findVolumes(
 		}
 		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
 		t.PidFile = mounts.Resolve(watch.PidFile) // older units have it in /var/run
-	}
-	if !allow.readers { // a point goes on despite an open decision, so it need not walk them
-		t.Named = namedInPlace(w.Spec)
 	}
 	if !tree.Inv.OwnPidNS {
 		t.Pids = tree.Pids()
@@ -131,16 +122,6 @@ func findVolumes(
 			return obstacles(ctx, dirs, foreignTo(tree, w), w, here, host, allow)
 		},
 	})
-}
-
-// namedInPlace returns the named volumes that move, and in which a link means the same to the tree as to its host.
-func namedInPlace(s workload.Spec) (dirs []string) {
-	for _, v := range s.Volumes {
-		if !v.Found && !v.Shared && v.Host == v.Inside {
-			dirs = append(dirs, mounts.Resolve(v.Host))
-		}
-	}
-	return dirs
 }
 
 // Holdings lists the clues from which discovery works: the files that the tree writes outside its volumes, and its
@@ -241,43 +222,19 @@ func checkKept(f *base.Findings, kept []string, users [][]use) {
 	}
 }
 
-// checkFound reports which directories move along, or why none does. A doubt refuses the move if it would separate the
-// tree from its files. Otherwise the operator may accept that only the named volumes move.
+// checkFound reports which directories move along, and refuses those that would have to and cannot.
 func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
 	for _, d := range r.Taken {
 		f.OK("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/base.Mebibyte, d.Why)
 	}
-	for _, d := range r.Left {
-		f.Undecided("volumes", base.Stays+d.Path, "to take it along, "+inv.Spec.AgainWith([]string{d.Path}), "%s stays here: %s", d.Path, d.Why)
+	for _, d := range r.Blocked {
+		f.Refuse("volumes", nameVolumes(inv.Spec, discover.Paths(r.Blocked)), "%s cannot go with it: %s", d.Path, d.Why)
 	}
-	const unsure = "drover is not sure of %s, and so takes no directory by itself: %s"
-	fix := nameVolumes(inv.Spec, discover.Paths(r.Doubts))
-	for _, d := range r.Doubts {
-		if r.Splits {
-			f.Refuse("volumes", fix, unsure, d.Path, d.Why)
-		} else {
-			f.Undecided("volumes", base.Stays+d.Path, fix, unsure, d.Path, d.Why)
-		}
-	}
-}
-
-// DropStaying removes the findings that a directory stays, for those that come along as start files or are compared.
-func DropStaying(f *base.Findings, startFiles []string) {
-	f.List = slices.DeleteFunc(f.List, func(one workerapi.Finding) bool {
-		dir, is := strings.CutPrefix(one.Decision, base.Stays)
-		return is && slices.ContainsFunc(startFiles, func(root string) bool { return mounts.Below(root, dir) })
-	})
 }
 
 // nameVolumes tells how directories become volumes of a workload.
 func nameVolumes(s workload.Spec, dirs []string) string {
-	const onlyNamed = "; with --no-find-volumes it takes only the volumes that you name"
-	if i := slices.IndexFunc(dirs, discover.IsSystem); i >= 0 {
-		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
-			discover.OwnDir(dirs[i], s.Name) + onlyNamed
-	}
-	return "if all of that is the service's, end what else uses it, or " + s.AgainWith(dirs) +
-		"; append :shared to a volume that all hosts see" + onlyNamed
+	return "end or adopt what else uses it; if all of it is the service's, " + s.AgainWith(dirs) + "; append :shared to a volume that all hosts see"
 }
 
 // checkFoundHere refuses a target on which a discovered volume cannot replace the existing directory.

@@ -96,22 +96,6 @@ func TestHolesAndFurtherNamesWeighNothing(t *testing.T) {
 	}
 }
 
-func TestNoDoubtfulDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
-	if got := nameVolumes(workload.Spec{Name: "web"}, []string{"/data", "/var/lib/dpkg"}); strings.Contains(got, "--volume") {
-		t.Errorf("of the directory of dpkg: %q", got)
-	}
-}
-
 func on(kind, source string, inode uint64, marks ...string) *workerapi.Origin {
 	return &workerapi.Origin{Type: kind, Source: source, Inode: inode, Marks: marks}
-}
-
-func TestTheHistoryKeepsWhatALaterSearchMisses(t *testing.T) {
-	h := History(filepath.Join(t.TempDir(), "history"))
-	if err := errors.Join(h.add([]string{"/srv/b"}), h.add(nil), h.add([]string{"/srv/a"}), HistoryOf("", "a").add([]string{"/srv/a"})); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := h.read(); err != nil || !slices.Equal(got, []string{"/srv/a", "/srv/b"}) {
-		t.Errorf("got %v, %v", got, err)
-	}
 }

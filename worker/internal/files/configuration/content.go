@@ -5,29 +5,8 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 )
-
-// content matches a directory in which Debian's hosts keep what a site serves.
-var content = regexp.MustCompile(`(?:^|[\s"'=:])((?:/var/www|/srv)/[\w.@+-]+)`)
-
-// Content returns the directories in /var/www and /srv that exist, and that the configuration at roots names outside
-// comments. A program opens those only for a request, so nothing else shows that it needs them.
-func (h Host) Content(roots []string) (dirs []string) {
-	for line := range h.settings(roots) {
-		if strings.Contains(line, "/srv/") || strings.Contains(line, "/var/www/") {
-			for _, m := range content.FindAllStringSubmatch(line, -1) {
-				dirs = append(dirs, m[1])
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(dirs))), func(dir string) bool {
-		info, err := os.Stat(h.Root + dir)
-		return err != nil || !info.IsDir() || filepath.Clean(dir) != dir
-	})
-}
 
 // settings yields the lines of the files at roots that are in force, without their comments.
 func (h Host) settings(roots []string) iter.Seq[string] {

@@ -2,13 +2,13 @@ package configuration
 
 import (
 	"iter"
-	"os"
-	"path/filepath"
+	"maps"
 	"slices"
-	"time"
+
+	"drover/worker/internal/host/dpkg"
 )
 
-// Roots returns the files and directories in /etc that configure a program. Unlike Find, it reads none of them.
+// Roots returns the files and directories in /etc that configure a program. It reads none of them.
 func (h Host) Roots(p Program) []string {
 	return slices.DeleteFunc(h.own(p.Names, p.Args), h.ignores)
 }
@@ -22,24 +22,8 @@ func IsLeftover(name string) bool { return leftovers.MatchString(name) }
 // Shipped returns the MD5 sums with which packages have installed their configuration files, by path.
 func (h Host) Shipped() map[string]string {
 	sums := map[string]string{}
-	for path, file := range h.conffiles() {
-		sums[path] = file.sum
+	for _, p := range dpkg.Read(h.Root).Packages {
+		maps.Copy(sums, p.Conffiles)
 	}
 	return sums
-}
-
-// installTakes is how long after unpacking a package its scripts are taken to run.
-const installTakes = 10 * time.Minute
-
-// WasInstalling reports whether dpkg was at work at a time. A file that was last written then is probably one that a
-// package's script has generated.
-func (h Host) WasInstalling(at time.Time) bool {
-	if status, err := os.Stat(h.Root + "/var/lib/dpkg/status"); err != nil || at.After(status.ModTime()) {
-		return false
-	}
-	lists, _ := filepath.Glob(h.Root + "/var/lib/dpkg/info/*.list")
-	return slices.ContainsFunc(lists, func(list string) bool {
-		info, err := os.Stat(list)
-		return err == nil && !at.Before(info.ModTime()) && at.Sub(info.ModTime()) < installTakes
-	})
 }

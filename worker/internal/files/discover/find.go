@@ -2,7 +2,6 @@ package discover
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -24,12 +23,10 @@ type Tree struct {
 	Sockets  []string // paths of the Unix sockets that it has bound
 	Cwds     []string // working directories
 	Args     []string // paths on its command lines
-	Mentions []string // paths in its environment, and in the scripts and settings among Args
+	Changed  []string // directories in which it was seen to change files
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
-	Named    []string // volumes that the operator has named, and whose links are to be checked
-	Earlier  []string // discovered for earlier checkpoints and restore points
 	Pids     []int    // of its processes, if they are the host's
 	PidFile  string   // that its unit names
 }
@@ -55,11 +52,9 @@ type Dir struct {
 
 // Result is what a search has found.
 type Result struct {
-	Taken  []Dir // empty if there are doubts
-	Doubts []Dir // may be the tree's, and cannot be taken
-	Left   []Dir // possibly shared; they stay without blocking the others
-	// Splits is true if a move would separate the tree from files that it needs, and so must be refused.
-	Splits bool
+	Taken []Dir
+	// Blocked are directories that the tree cannot do without, and that cannot leave the host.
+	Blocked []Dir
 }
 
 // search is one run of Find.
@@ -73,47 +68,42 @@ type search struct {
 func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	s := &search{Tree: t, Host: h}
 	s.addState()
-	if err := s.addVisited(ctx); err != nil {
-		return Result{}, err
-	}
 	lasts := func(dir string) bool { return !mounts.Below("/run", dir) && s.isDir(dir) }
 	if slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), lasts) {
 		s.addSurroundings()
 	}
-	data := s.addClosedData()
-	if err := s.check(ctx); err != nil {
+	if err := s.dropObstructed(ctx); err != nil {
 		return Result{}, err
-	}
-	if len(s.Doubts) > 0 {
-		s.Splits = s.Splits || len(s.Taken)+len(data) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
-		s.Taken = nil
-	}
-	if len(s.Doubts) == 0 {
-		if err := s.addClosed(ctx, data); err != nil {
-			return Result{}, err
-		}
 	}
 	if err := s.addSingleFiles(ctx); err != nil {
 		return Result{}, err
 	}
-	for _, cwd := range s.Cwds {
-		if !isGeneral(cwd) && s.isOpen(cwd) && !s.holdsCluster(cwd) && !within(s.Left, cwd) && len(s.entries(cwd)) > 0 && len(s.Doubts) == 0 {
-			s.Left = append(s.Left, Dir{cwd, "it works there, but has no file there open for writing"})
-		}
-	}
-	for _, dir := range s.Named {
-		if err := s.noteLinkedData(ctx, dir); err != nil {
-			return Result{}, fmt.Errorf("look through %s: %w", dir, err)
-		}
-	}
-	s.Left = slices.DeleteFunc(s.Left, func(d Dir) bool { return within(s.Taken, d.Path) })
 	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
 	return s.Result, nil
 }
 
-// hasData reports whether a directory is a cluster of PostgreSQL, or has a file with content that the tree writes.
-func (s *search) hasData(d Dir) bool {
-	return s.clusterOf(d.Path) != "" || slices.ContainsFunc(s.Filled, func(file string) bool { return mounts.Below(d.Path, file) })
+// dropObstructed gives up the directories that others use too. A copy will do for those, unless the tree is writing there
+// or they are in /run, which has no local files.
+func (s *search) dropObstructed(ctx context.Context) error {
+	if len(s.Taken) == 0 {
+		return nil
+	}
+	obstacles, err := s.Obstacles(ctx, Paths(s.Taken))
+	if err != nil {
+		return err
+	}
+	var free []Dir
+	for i, d := range s.Taken {
+		isWritten := slices.ContainsFunc(s.Filled, func(file string) bool { return mounts.Below(d.Path, file) })
+		switch {
+		case obstacles[i] == "":
+			free = append(free, d)
+		case isWritten, s.clusterOf(d.Path) != "", mounts.Below("/run", d.Path):
+			s.Blocked = append(s.Blocked, Dir{d.Path, obstacles[i]})
+		}
+	}
+	s.Taken = free
+	return nil
 }
 
 // addState adds the directories in which the tree is seen to keep files.
@@ -133,6 +123,18 @@ func (s *search) addState() {
 			s.addAround(cwd, "it works there")
 		}
 	}
+	for _, name := range append(NamesOf(s.Programs), s.Names...) {
+		for _, dir := range []string{path.Join("/var/lib", name), path.Join("/srv", name)} {
+			if s.isFileOfUser(dir) && !s.holdsCluster(dir) && !slices.Contains(divided, dir) {
+				s.addAround(dir, "its user owns it")
+			}
+		}
+	}
+	for _, dir := range s.Changed {
+		if path.Base(dir) != "__pycache__" {
+			s.addAround(dir, "it changes files in "+dir)
+		}
+	}
 }
 
 // isLinkedState reports whether /var/lib/NAME of one of the tree's programs is a link to dir.
@@ -142,32 +144,6 @@ func (s *search) isLinkedState(dir string) bool {
 		to, err := filepath.EvalSymlinks(s.Root + link)
 		return err == nil && link != dir && to == s.Root+dir
 	})
-}
-
-// addVisited adds the directories that the tree's programs are known to use, unless other programs may use them too.
-func (s *search) addVisited(ctx context.Context) error {
-	var all []Dir
-	if slices.ContainsFunc(s.Taken, func(d Dir) bool { return slices.Contains(webLogs, d.Path) }) {
-		all = append(all, Dir{pages, "Debian's web servers have their pages there"})
-	}
-	if s.hasFileOfTree(sessions) {
-		all = append(all, Dir{sessions, "PHP keeps its sessions there"})
-	}
-	for _, d := range all {
-		if !s.isOpen(d.Path) || !slices.ContainsFunc(s.Programs, func(p string) bool { return Visits(p, d.Path) }) {
-			continue
-		}
-		why, err := s.Obstacles(ctx, []string{d.Path})
-		switch {
-		case err != nil:
-			return err
-		case why[0] != "":
-			s.Left = append(s.Left, Dir{d.Path, why[0]})
-		default:
-			s.add(d.Path, d.Why)
-		}
-	}
-	return nil
 }
 
 // conventional lists the parents in which a program's directories usually share one name.
@@ -182,12 +158,12 @@ func (s *search) addSurroundings() {
 	}
 	for _, cwd := range s.Cwds {
 		if !s.holdsCluster(cwd) {
-			s.addMentioned(cwd, "it works in "+cwd)
+			s.addOwned(cwd, "it works in "+cwd)
 		}
 	}
 	for _, arg := range s.Args {
 		if s.isDir(arg) {
-			s.addMentioned(arg, "its command names "+arg)
+			s.addOwned(arg, "its command names "+arg)
 		} else if s.isFileOfUser(arg) {
 			s.addAround(path.Dir(arg), "its command names "+arg)
 		}
@@ -211,19 +187,14 @@ func (s *search) addSurroundings() {
 	}
 }
 
-// addMentioned adds a directory in which the tree has no file open for writing, if it may keep files there.
-func (s *search) addMentioned(dir, why string) {
-	switch {
-	case isGeneral(dir) || !s.isOpen(dir):
-	case !s.mayWrite(dir) || below([]string{"/opt", "/usr/local"}, dir) && !s.isFileOfUser(dir):
-		s.Left = append(s.Left, Dir{dir, why + ", and it seems only to read there"})
-	default:
+// addOwned adds a directory in which the tree has no file open for writing, if its user owns it.
+func (s *search) addOwned(dir, why string) {
+	if s.isFileOfUser(dir) {
 		s.addAround(dir, why)
 	}
 }
 
-// addAround takes the whole program directory that contains the directory used, or adds it to Doubts if it may not
-// belong to the tree alone.
+// addAround takes the directory used, with as much around it as evidently belongs to the tree.
 func (s *search) addAround(used, why string) {
 	if isGeneral(used) || !s.isOpen(used) {
 		return
@@ -231,15 +202,16 @@ func (s *search) addAround(used, why string) {
 	switch dir, cluster := workload.ProgramDir(used), s.clusterOf(used); {
 	case cluster != "":
 		s.add(cluster, "it is its cluster of PostgreSQL")
-	case mounts.Below(sessions, used), dir == pages && within(s.Left, dir): // addVisited decides
-	case slices.Contains(divided, dir) && used != dir && s.isOwn(dir):
+	case slices.Contains(divided, dir) && used != dir:
 		part, _, _ := strings.Cut(strings.TrimPrefix(used, dir+"/"), "/")
 		s.add(path.Join(dir, part), why)
-	case dir == "":
-		s.doubt(s.outermost(used), why+", and drover cannot tell how much of what lies there is its own")
-	case !s.isOwn(dir):
-		s.doubt(dir, why+", and nothing says that all of the directory is its own")
+	case dir != "" && s.isOwn(dir) && !s.holdsCluster(dir):
+		s.add(dir, why)
 	default:
+		dir = s.outermost(used)
+		for parent := path.Dir(dir); s.isFileOfUser(parent) && !isGeneral(parent) && !s.holdsCluster(parent); parent = path.Dir(dir) {
+			dir = parent
+		}
 		s.add(dir, why)
 	}
 }
@@ -261,33 +233,18 @@ func (s *search) isOwn(dir string) bool {
 		slices.Contains(s.Cwds, dir) || slices.Contains(s.Args, dir) || s.writesAll(dir)
 }
 
-// add takes a directory, replacing any taken ones inside it.
+// add takes a directory, replacing any taken ones inside it, if it can be a volume.
 func (s *search) add(dir, why string) {
-	switch {
-	case workload.ProgramDir(dir) == "":
-		s.doubt(dir, why+", and drover takes no directory there by itself")
-	case s.holdsVolume(dir):
-		s.doubt(dir, why+", and a part of it is a volume")
-	case !s.Local(dir) || !s.isDir(dir):
-		s.doubt(dir, why+", and not all of it is this host's own")
-	case len(s.Taken)+len(s.Kept) >= workload.MostFound:
-		s.doubt(dir, fmt.Sprintf("drover finds at most %d directories", workload.MostFound))
-	default:
+	hasRoom := len(s.Taken)+len(s.Kept) < workload.MostFound
+	if hasRoom && workload.MayHoldData(dir) && !s.holdsVolume(dir) && s.Local(dir) && s.isDir(dir) {
 		s.Taken = slices.DeleteFunc(s.Taken, func(d Dir) bool { return mounts.Below(dir, d.Path) })
 		s.Taken = append(s.Taken, Dir{dir, why})
 	}
 }
 
-// doubt adds a directory that cannot be taken to Doubts, unless it lies in a directory that is already there.
-func (s *search) doubt(dir, why string) {
-	if !within(s.Doubts, dir) && len(s.Doubts) < workload.MostFound {
-		s.Doubts = append(s.Doubts, Dir{dir, why})
-	}
-}
-
 // isOpen reports whether a path is a directory of this host about which nothing is decided yet.
 func (s *search) isOpen(dir string) bool {
-	return !within(s.Taken, dir) && !within(s.Doubts, dir) && !below(s.Volumes, dir) &&
+	return !within(s.Taken, dir) && !below(s.Volumes, dir) &&
 		s.isDir(dir) && s.Local(dir)
 }
 

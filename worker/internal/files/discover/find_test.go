@@ -40,9 +40,8 @@ func rootWith(t *testing.T, files string, owners map[string]int) string {
 type findCase struct {
 	name, files                                       string
 	program, writes, cwd, args, sockets, unit, volume string
-	kept, named, busy, remote                         string
-	taken, doubts, left                               string
-	refused                                           bool
+	changed, kept, busy, remote                       string
+	taken, blocked                                    string
 }
 
 const (
@@ -69,43 +68,41 @@ var findCases = []findCase{
 		taken: "/run/postgresql " + mainCluster + " /var/log/postgresql"},
 	{name: "one part of a family's directory", files: "/var/lib/prometheus/metrics2/wal/0 /var/lib/prometheus/alertmanager/", program: "prometheus",
 		writes: "/var/lib/prometheus/metrics2/wal/0", taken: "/var/lib/prometheus/metrics2"},
-	{name: "a web server's pages", files: web, program: "nginx", writes: "/var/log/nginx/log", taken: "/var/lib/nginx /var/log/nginx /var/www/html"},
-	{name: "pages that others serve stay", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: pages, taken: "/var/lib/nginx /var/log/nginx", left: pages},
-	{name: "its sessions", files: sessions + "/s@70 /var/lib/php/modules/", program: "php8.4", taken: sessions},
-	{name: "others' sessions", files: sessions + "/s@33", program: "php8.4"},
-	{name: "a working directory that stays is named", files: "/srv/site/index", cwd: "/srv/site", left: "/srv/site"},
-	{name: "what it only reads stays", files: "/var/log/a/log /opt/jdk/", writes: "/var/log/a/log", args: "/opt/jdk", taken: "/var/log/a", left: "/opt/jdk"},
+	{name: "a web server's state", files: web, program: "nginx", writes: "/var/log/nginx/log", taken: "/var/lib/nginx /var/log/nginx"},
+	{name: "sessions that it changes", files: sessions + "/s@70 /var/lib/php/modules/", program: "php8.4", changed: sessions, taken: sessions},
+	{name: "an idle program's own directory", files: "/var/lib/redis/@70 /var/lib/other/@70", program: "redis-server", taken: "/var/lib/redis"},
+	{name: "a working directory is no volume", files: "/srv/site/index", cwd: "/srv/site"},
+	{name: "nor what it only reads", files: "/var/log/a/log /opt/jdk/", writes: "/var/log/a/log", args: "/opt/jdk", taken: "/var/log/a"},
+	{name: "uploads, with what its user owns around them", files: "/data/up/@70 /data/up/2027/@70 /data/x/", changed: "/data/up/2027", taken: "/data/up"},
+	{name: "data in a home", files: "/home/u/@70 /home/u/app/@70 /home/u/app/db/@70", changed: "/home/u/app/db", taken: "/home/u/app"},
+	{name: "no login, no settings and no compiled code", files: "/home/u/.ssh/ /etc/a/ /opt/a/__pycache__/", changed: "/home/u/.ssh /etc/a /opt/a/__pycache__"},
 	{name: "what other hosts see stays", files: "/srv/q/db", writes: "/srv/q/db", remote: "/srv"},
 	{name: "what is set aside does not count", files: "/srv/q/db /srv/q/.drover-set-aside/x@33", writes: "/srv/q/db", taken: "/srv/q"},
 	{name: "a link into a volume", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, volume: "/wal", taken: mainCluster},
-	{name: "a link out of a named volume", files: "/ts/@70 /data/q/t>/ts /data/q/u>/ts", named: "/data/q", left: "/ts"},
-	{name: "its links to another volume, to programs and to what it only reads", named: "/data/q /wal",
-		files: "/wal/@70 /data/q/w>/wal /usr/share/js/a@70 /data/q/j>/usr/share/js /maps/a /data/q/m>/maps"},
+	{name: "data behind a link", files: "/var/log/a/log /disk/a/ /var/lib/a>/disk/a", writes: "/var/log/a/log", taken: "/disk/a /var/log/a"},
+	{name: "data in an unusual place", files: "/var/log/a/log /data/aof/1", writes: "/var/log/a/log /data/aof/1", cwd: "/data", taken: "/data /var/log/a"},
+	{name: "closed data in an unusual place", files: "/var/log/a/log /data/@70", writes: "/var/log/a/log", args: "/data", taken: "/data /var/log/a"},
+	{name: "a cluster in an unusual place", files: "/db/global/pg_control /db/base/1", writes: "/db/base/1", taken: "/db"},
+	{name: "its part of a directory of many", files: "/srv/all/a/db /srv/all/b/db", writes: "/srv/all/a/db", taken: "/srv/all/a"},
+	{name: "no directory of the host", files: "/var/lib/dpkg/lock", program: "dpkg", writes: "/var/lib/dpkg/lock"},
+	{name: "none that has a volume in it", files: "/var/lib/a/db /var/lib/a/v/", program: "a", writes: "/var/lib/a/db", volume: "/var/lib/a/v"},
+	{name: "a directory that others use is copied", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: "/var/lib/nginx", taken: "/var/log/nginx"},
 
-	{name: "a link out of a database", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, doubts: "/wal", refused: true},
-	{name: "a link that is new since the last move", files: "/ts/ /srv/q/t>/ts", kept: "/srv/q", doubts: "/ts", refused: true},
-	{name: "a table elsewhere", files: "/var/lib/mysql/t.isl=/fast/t.ibd /fast/t.ibd", program: "mariadbd", cwd: "/var/lib/mysql", doubts: "/fast", refused: true},
-	{name: "data behind a link", files: "/var/log/a/log /disk/a/ /var/lib/a>/disk/a", writes: "/var/log/a/log", doubts: "/disk/a", refused: true},
-	{name: "data in an unknown place", files: "/var/log/a/log /data/aof/1", writes: "/var/log/a/log /data/aof/1", cwd: "/data", doubts: "/data", refused: true},
-	{name: "closed data in an unknown place", files: "/var/log/a/log /data/@70", writes: "/var/log/a/log", args: "/data", doubts: "/data", refused: true},
-	{name: "a cluster in an unknown place", files: "/db/global/pg_control /db/base/1", writes: "/db/base/1", doubts: "/db", refused: true},
-	{name: "a directory of many", files: "/srv/all/a/db /srv/all/b/db", writes: "/srv/all/a/db", doubts: "/srv/all", refused: true},
-	{name: "a directory of the host", files: "/var/lib/dpkg/lock", program: "dpkg", writes: "/var/lib/dpkg/lock", doubts: "/var/lib/dpkg", refused: true},
-	{name: "one directory that others use", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: "/var/lib/nginx", doubts: "/var/lib/nginx", refused: true},
-	{name: "another user's file", files: "/var/lib/a/db /var/lib/a/x/y@33", program: "a", writes: "/var/lib/a/db", doubts: "/var/lib/a", refused: true},
-	{name: "others' clusters", files: clusters + "/var/lib/postgresql/@70 /var/lib/postgresql/x", writes: "/var/lib/postgresql/x", doubts: "/var/lib/postgresql", refused: true},
-	{name: "a volume in it", files: "/var/lib/a/db /var/lib/a/v/", program: "a", writes: "/var/lib/a/db", volume: "/var/lib/a/v", doubts: "/var/lib/a", refused: true},
+	{name: "one that it writes and others use", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: "/var/log/nginx",
+		taken: "/var/lib/nginx", blocked: "/var/log/nginx"},
+	{name: "a runtime directory that others use", files: clusters, program: "postgres", cwd: mainCluster, writes: "/var/log/postgresql/log",
+		busy: "/run/postgresql", taken: mainCluster + " /var/log/postgresql", blocked: "/run/postgresql"},
 }
 
-func TestAllOfATreesDirectoriesAreFoundOrNone(t *testing.T) {
+func TestTheDirectoriesOfATreesDataBecomeVolumes(t *testing.T) {
 	list := strings.Fields
 	for _, c := range findCases {
 		t.Run(c.name, func(t *testing.T) {
 			owners := map[string]int{}
 			r, err := Find(t.Context(), Tree{
 				Programs: list(c.program), Users: []int{70}, Writes: list(c.writes), Filled: list(c.writes), Sockets: list(c.sockets),
-				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept + " " + c.named), Kept: list(c.kept),
-				Named: list(c.named),
+				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept), Kept: list(c.kept),
+				Changed: list(c.changed),
 			}, Host{
 				Root:  rootWith(t, c.files, owners),
 				Owner: func(file string) int { return owners[file] },
@@ -118,8 +115,7 @@ func TestAllOfATreesDirectoriesAreFoundOrNone(t *testing.T) {
 					return why, nil
 				},
 			})
-			if err != nil || r.Splits != c.refused || !slices.Equal(Paths(r.Taken), list(c.taken)) ||
-				!slices.Equal(Paths(r.Doubts), list(c.doubts)) || !slices.Equal(Paths(r.Left), list(c.left)) {
+			if err != nil || !slices.Equal(Paths(r.Taken), list(c.taken)) || !slices.Equal(Paths(r.Blocked), list(c.blocked)) {
 				t.Errorf("found %+v, %v", r, err)
 			}
 		})

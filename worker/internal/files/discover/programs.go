@@ -50,17 +50,11 @@ var visitors = map[string][]string{
 // Visits reports whether a program may use a directory although it has nothing open there.
 func Visits(program, dir string) bool { return slices.Contains(visitors[dir], stem(program)) }
 
-// webLogs are the log directories of web servers that run with Debian's configuration, which serves /var/www/html.
-var webLogs = []string{"/var/log/nginx", "/var/log/apache2"}
-
 // JavaCounters is the path prefix of the directory in which all JVMs of a user keep their counters.
 const JavaCounters = "/tmp/hsperfdata_"
 
 // clusterMark is in the data directory of every cluster of PostgreSQL. A host's clusters lie side by side.
 const clusterMark = "global/pg_control"
-
-// tableLink ends the name of a file in which InnoDB keeps the path of a table that lies elsewhere.
-const tableLink = ".isl"
 
 // divided are directories whose subdirectories belong to different programs of a family, or to its packages.
 var divided = []string{"/var/cache/postgresql", "/var/lib/apache2", "/var/lib/php", "/var/lib/prometheus"}

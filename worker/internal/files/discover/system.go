@@ -10,7 +10,7 @@ import (
 // IsSystem reports whether dir holds files of the host or of many programs. Nobody must be advised to move it as a
 // volume.
 func IsSystem(dir string) bool {
-	others := []string{"/boot", "/media", "/var/backups", "/var/local", "/var/mail", "/var/opt", "/usr/local"}
+	others := []string{"/boot", "/media", "/var/backups", "/var/local", "/var/opt", "/usr/local"}
 	return isGeneral(dir) || slices.Contains(others, dir) || path.Dir(dir) == "/usr/local" || path.Dir(dir) == "/run/user" ||
 		slices.Contains(conventional, path.Dir(dir)) && workload.ProgramDir(dir) == ""
 }

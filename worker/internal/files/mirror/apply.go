@@ -117,6 +117,9 @@ func (a *applier) do(r record) (err error) {
 	if err := a.change(s, r); err != nil {
 		return err
 	}
+	if a.top.Touched != nil {
+		a.top.Touched(r.Path)
+	}
 	return a.note(s, r)
 }
 

@@ -34,7 +34,12 @@ type spot struct {
 }
 
 // path returns a path to the spot, for calls that take no descriptor. Callers do not follow a link there.
-func (s spot) path() string { return osfile.FDPath(s.dir) + "/" + s.name }
+func (s spot) path() string {
+	if s.dir == unix.AT_FDCWD {
+		return s.name
+	}
+	return osfile.FDPath(s.dir) + "/" + s.name
+}
 
 func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
@@ -158,7 +163,7 @@ func (a *Attributes) extend(s spot) error {
 	}
 	for name := range has {
 		if _, wanted := a.Extended[name]; !wanted {
-			if err := unix.Lremovexattr(path, name); err != nil && !hostsOwn(name) {
+			if err := unix.Lremovexattr(path, name); err != nil && !IsHostsLabel(name) {
 				return &fs.PathError{Op: "remove attribute " + name + " of", Path: s.name, Err: err}
 			}
 		}
@@ -169,7 +174,7 @@ func (a *Attributes) extend(s spot) error {
 		}
 		err := unix.Lsetxattr(path, name, a.Extended[name], 0)
 		switch {
-		case err == nil, hostsOwn(name):
+		case err == nil, IsHostsLabel(name):
 		case errors.Is(err, unix.EOPNOTSUPP):
 			return errs.New(errs.Refused, "the file system keeps no attribute %s, which %s has", name, filepath.Base(s.name)).
 				WithNext("put the volume on another file system, or remove it: setfattr -x %s", name)
@@ -180,7 +185,7 @@ func (a *Attributes) extend(s spot) error {
 	return nil
 }
 
-// hostsOwn reports whether an attribute is a label that another host's security module may not know.
-func hostsOwn(name string) bool {
+// IsHostsLabel reports whether an attribute is a label that another host's security module may not know.
+func IsHostsLabel(name string) bool {
 	return name == "security.selinux" || strings.HasPrefix(name, "security.SMACK64") || name == "security.apparmor"
 }

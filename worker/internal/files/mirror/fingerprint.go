@@ -72,7 +72,7 @@ func (f *fingerprint) entry(ctx context.Context, e *entry, depth Depth) error {
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(a.Extended, func(name string, _ []byte) bool { return hostsOwn(name) })
+	maps.DeleteFunc(a.Extended, func(name string, _ []byte) bool { return IsHostsLabel(name) })
 	d := described{Path: strconv.Quote(e.path), Mtime: time.Unix(0, a.Mtime).Unix(), Attributes: *a}
 	d.Atime, d.Link = 0, strconv.Quote(a.Link)
 	regular := e.kind() == unix.S_IFREG

@@ -101,6 +101,9 @@ func (v *volume) following() bool { return v.follower != nil && !v.scanned }
 // survey returns the entries that may differ from the copy, with the directories that lead to them, and the names of
 // the copy that are gone.
 func (v *volume) survey(ctx context.Context, what Volume) (all []entry, gone []string, err error) {
+	if what.Unchanged != nil {
+		return v.scanChanged(ctx, what)
+	}
 	if v.opts.When == Running && v.follower == nil && !v.scanned && v.key == nil && !what.Watched && !what.Picked && !v.always {
 		begun := time.Now()
 		if all, err = scanUpTo(ctx, what.Dir, what.Skip, v.source.least.entries); !errors.Is(err, errMany) {

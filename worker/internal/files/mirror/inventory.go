@@ -149,7 +149,7 @@ func inspectItem(s spot) (it item, id inode, err error) {
 	}
 	b := appendNumbers(nil, uint64(st.Mode), uint64(st.Uid), uint64(st.Gid))
 	for _, name := range slices.Sorted(maps.Keys(a.Extended)) {
-		if !hostsOwn(name) {
+		if !IsHostsLabel(name) {
 			b = appendText(appendText(b, name), string(a.Extended[name]))
 		}
 	}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +14,14 @@ func AttributesAt(dir int, name string, st *unix.Stat_t) (*Attributes, error) {
 
 // DressAt sets the attributes on a name in an open directory.
 func (a *Attributes) DressAt(dir int, name string) error { return a.setOn(spot{dir, name}) }
+
+// MakeAt creates the link, fifo or device node that the attributes describe, in an open directory.
+func (a *Attributes) MakeAt(dir int, name string) error { return a.make(spot{dir, name}) }
+
+// Clone copies the first size bytes of a file, by reflink if possible and otherwise skipping holes.
+func Clone(ctx context.Context, from, to *os.File, size int64) error {
+	return clone(ctx, from, to, size)
+}
 
 // Extent returns the next range of whole blocks of a file that is no hole, for atrest.File.Extent.
 func Extent(f *os.File, at, size int64) (data, end int64, err error) { return extent(f, at, size) }

@@ -97,6 +97,11 @@ type Volume struct {
 	Skip   func(path string) bool // selects the paths that are not copied
 	// Picked says that Skip may differ from pass to pass. Neither times nor events show that, so each pass lists all names.
 	Picked bool
+	// Unchanged, if it is not nil, reports whether a directory and all below it are as in the last pass, also as far as Skip
+	// goes. A pass does not enter such a one.
+	Unchanged func(dir string) bool
+	// Touched, if it is not nil, is called by Apply with each path that it changes.
+	Touched func(path string)
 	// About is passed to Apply's open function.
 	About string
 	// Key is the key of the local files, or nil if they are not encrypted. The stream carries plain content.
@@ -186,6 +191,7 @@ type volume struct {
 	// unavailable or unreliable, so that every pass scans the volume.
 	follower *follower
 	scanned  bool
+	devices  []uint64 // of its files, if it has Volume.Unchanged
 
 	// Of the pass under way:
 	number  int

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/internal/files/configuration"
+	"drover/worker/internal/host/dpkg"
 )
 
 // Change replaces one of this host's files. Either may be absent.
@@ -108,7 +108,7 @@ func (d Difference) Paths() (paths []string) {
 // UndoesEdit reports whether a change replaces what somebody has written here after the other host's version was.
 func (h Host) UndoesEdit(c Change) bool {
 	return c.From.Exists() && !c.From.Mode.IsDir() && !c.From.Shipped && c.From.Modified.After(c.To.Modified) &&
-		!(strings.HasPrefix(c.From.Path, "/etc/") && configuration.Host{Root: h.Root}.WasInstalling(c.From.Modified))
+		!(strings.HasPrefix(c.From.Path, "/etc/") && dpkg.Read(h.Root).Files().WasInstalling(c.From.Modified.UnixNano()))
 }
 
 // Missing returns those of the paths at which this host has nothing.

@@ -13,14 +13,16 @@ import (
 	"syscall"
 
 	"drover/worker/internal/files/configuration"
+	"drover/worker/internal/host/mounts"
 )
 
 // Program says how something is started.
 type Program struct {
-	Names    []string   // after which its configuration in /etc may be named
-	Commands [][]string // its command lines
-	Dir      string     // its working directory, or ""
-	Files    []string   // its unit's files and environment files, which need not exist
+	Names     []string   // after which its configuration in /etc may be named
+	Commands  [][]string // its command lines
+	Dir       string     // its working directory, or ""
+	Files     []string   // its unit's files and environment files, which need not exist
+	Variables []string   // of its environment, as KEY=value
 	// IsJob says that it runs only now and then, so that nothing else shows which programs and directories it needs.
 	IsJob bool
 	// HasOwnBinary says that its compiled program is looked after elsewhere.
@@ -30,7 +32,9 @@ type Program struct {
 
 // Paths is where a workload's start files are. Its fields become those of a Set.
 type Paths struct {
-	Roots, Dirs, Needs   []string
+	Roots, Dirs, Needs []string
+	// Named are all paths that the roots and the commands have, also without their symbolic links.
+	Named                []string
 	definitions, mounted []string // among Roots; see Project
 }
 
@@ -114,7 +118,10 @@ func (h Host) Find(programs ...Program) Paths {
 		s.addProject(p.Project)
 		s.addProgram(p)
 	}
-	all := Paths{Dirs: sorted(s.found.Dirs), Needs: sorted(s.found.Needs), definitions: s.found.definitions, mounted: s.found.mounted}
+	all := Paths{
+		Dirs: sorted(s.found.Dirs), Needs: sorted(s.found.Needs), Named: s.resolved(sorted(s.found.Named)),
+		definitions: s.found.definitions, mounted: s.found.mounted,
+	}
 	for _, root := range sorted(s.found.Roots) {
 		if !Within(all.Roots, root) {
 			all.Roots = append(all.Roots, root)
@@ -123,12 +130,23 @@ func (h Host) Find(programs ...Program) Paths {
 	return all
 }
 
+// resolved adds to some paths what they lead to.
+func (h Host) resolved(paths []string) []string {
+	for _, at := range paths[:min(len(paths), mostFiles)] {
+		if to := strings.TrimPrefix(mounts.Resolve(h.Root+at), h.Root); to != at {
+			paths = append(paths, to)
+		}
+	}
+	return paths
+}
+
 func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
 
 func (s *search) addProgram(p Program) {
 	if s.job = p.IsJob; p.IsJob && path.IsAbs(p.Dir) {
 		s.addDir(path.Clean(p.Dir))
 	}
+	s.found.Named = append(s.found.Named, Named(p.Dir+" "+strings.Join(p.Variables, " "))...)
 	var args []string
 	for _, command := range p.Commands {
 		for i, word := range command {
@@ -192,6 +210,11 @@ func (s *search) addSettings(at string) {
 // addNamed adds the settings, certificates and scripts that a line names.
 func (s *search) addNamed(line string) {
 	for _, pattern := range Named(line) {
+		if plain, _, isPattern := strings.Cut(pattern, "*"); isPattern {
+			s.found.Named = append(s.found.Named, path.Dir(plain))
+		} else {
+			s.found.Named = append(s.found.Named, pattern)
+		}
 		if s.job {
 			s.addDir(pattern)
 		}

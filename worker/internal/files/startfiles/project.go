@@ -54,6 +54,9 @@ func (h Host) current(at string) string {
 	return at
 }
 
+// Retired returns the path that a compose file has on a host where its project may not be started.
+func Retired(definition string) string { return definition + retired }
+
 // movedTo returns a root of one file with another path.
 func (r Root) movedTo(at string) Root {
 	r.Path, r.Files = at, slices.Clone(r.Files)

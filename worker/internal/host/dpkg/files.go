@@ -15,8 +15,9 @@ import (
 
 // Files has the files, links and directories of all packages.
 type Files struct {
-	root   string
-	byPath map[string]File
+	root      string
+	byPath    map[string]File
+	conffiles []string
 	// unpacked has the times at which packages were unpacked, in order.
 	unpacked []int64
 }
@@ -52,6 +53,9 @@ func (d Database) Files() Files {
 		all.unpacked = append(all.unpacked, owner.list.Mtim.Nano())
 		for path := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
 			_, isConffile := p.Conffiles[path]
+			if isConffile {
+				all.conffiles = append(all.conffiles, path)
+			}
 			all.byPath[path] = File{owner, isConffile}
 			all.byPath[Merged(path)] = File{owner, isConffile}
 		}
@@ -150,3 +154,6 @@ func (all Files) md5Of(path string) string {
 	}
 	return hex.EncodeToString(sum.Sum(nil))
 }
+
+// Conffiles returns the paths of all packages' configuration files.
+func (all Files) Conffiles() []string { return all.conffiles }

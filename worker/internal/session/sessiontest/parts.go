@@ -34,10 +34,16 @@ func (*Host) AcquireCold(context.Context, string, migration.Epoch, migration.ID)
 // Reclaimed implements tree.Host.
 func (*Host) Reclaimed(context.Context, migration.ID, migration.Epoch) error { return nil }
 
-func (sourceTree) Container() tree.SourceContainer                { return nil }
-func (sourceTree) Paused() bool                                   { return false }
-func (sourceTree) CheckNamed([]workload.Volume) error             { return nil }
-func (sourceTree) AddFound(context.Context, []string) error       { return nil }
+func (sourceTree) Container() tree.SourceContainer                         { return nil }
+func (sourceTree) Paused() bool                                            { return false }
+func (sourceTree) CheckNamed([]workload.Volume) error                      { return nil }
+func (sourceTree) AddFound(context.Context, []string) error                { return nil }
+func (sourceTree) OfferLocal(context.Context, string, io.ReadWriter) error { return nil }
+
+func (reservation) TakeLocal(context.Context, workerapi.Inventory, io.ReadWriter) error {
+	return errors.ErrUnsupported
+}
+
 func (sourceTree) Supply(context.Context, workerapi.Wanted) error { return errors.ErrUnsupported }
 func (sourceTree) Shut() tree.Gate                                { return nil }
 func (sourceTree) ShutInSet(inflight.Bridged) tree.Gate           { return nil }

@@ -88,9 +88,6 @@ func (s *Store) Put(r Record) error {
 	if err := s.save(r); err != nil {
 		return err
 	}
-	if r.State == Gone {
-		_ = os.Remove(DetectedFile(s.dir, r.Spec.Name)) // one that stays only makes a namesake's points larger
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all[r.Spec.Name] = r
@@ -145,12 +142,6 @@ func (s *Store) Output(name string) string {
 
 // Root returns the directory of a workload's own root file system.
 func (s *Store) Root(name string) string { return filepath.Join(s.Home(name), "root") }
-
-// DetectedFile returns the file in a state directory that lists the directories discovered for a workload's checkpoints
-// and restore points. It is removed when the workload is Gone.
-func DetectedFile(dir, name string) string {
-	return filepath.Join((&Store{dir: dir}).Home(name), "detected.json")
-}
 
 func (s *Store) file(name string) string { return filepath.Join(s.Home(name), "record.json") }
 

@@ -55,6 +55,8 @@ type Host struct {
 	DrillLog string
 	// DrillFiles are the start files that a drill's copy sees in place of this host's.
 	DrillFiles startfiles.Set
+	// DrillLocal puts the local files that it sees into a view of this host. It is set in every drill.
+	DrillLocal func(view string)
 	// DrillLinks are the links to volumes that a drill's copy sees in place of this host's files.
 	DrillLinks []workerapi.VolumeLink
 	// DrillPidTaken says that a drill's restore has failed because a pid was taken after its keeper had started.

@@ -60,6 +60,9 @@ type Controller struct {
 	here *resources.Host
 	log  *slog.Logger
 	boot string
+	// OnStartFiles is told the paths of a workload's settings and code, the others that those name, and the start files that
+	// its bundle carries. Only units and compose projects are carried then. It is set before any method is called.
+	OnStartFiles func(name string, start, named, carried []string)
 
 	mu  sync.Mutex // guards all, and the files that its values describe
 	all map[string]*state

@@ -58,6 +58,9 @@ func (c *Controller) Notes(ctx context.Context, name string) (notes []string) {
 			return nil
 		}
 		v, err := c.refreshLocked(ctx, s, r)
+		if err == nil && c.OnStartFiles != nil {
+			c.bundle(s, v) // so that no other workload takes its settings along
+		}
 		f.addJobs(v, true)
 		f.list = workerapi.Decide(f.list, r.Spec)
 		return err

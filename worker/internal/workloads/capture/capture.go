@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/internal/workloads/moves"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/servers"
@@ -36,15 +37,14 @@ type Capturer struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Local    *local.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 	Mover    *moves.Mover
 	Execs    *execs.Set
 
 	// Find discovers the directories that a tree uses besides its volumes. It may be nil.
-	Find func(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error)
-	// Configuration outlines the files that configure a tree. It may be nil.
-	Configuration func(ctx context.Context, spec workload.Spec, t engine.Tree, unit string) (*workerapi.Configuration, error)
+	Find func(ctx context.Context, w workload.Status, here []workload.Status, changed []string) ([]string, error)
 	// Fit fails if this host cannot dump and restore trees.
 	Fit func() error
 	// Features returns what this host's CRIU can do.
@@ -66,25 +66,15 @@ func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (recor
 	return r, ca.Here.Store.Put(r)
 }
 
-// subject collects what package snapshot needs to capture r's tree.
-func (ca *Capturer) subject(ctx context.Context, r records.Record) snapshot.Subject {
-	return snapshot.Subject{
+// subject collects what package snapshot needs to capture r's tree. besides are directories that it must not copy.
+func (ca *Capturer) subject(ctx context.Context, r records.Record, besides ...string) snapshot.Subject {
+	s := snapshot.Subject{
 		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
-		Configuration: func(ctx context.Context) *workerapi.Configuration { return ca.configuration(ctx, r) },
-		Attached:      ca.Attached.SaverOf(r).Save,
-		Servers:       func() []workerapi.LocalServer { return ca.Servers.Of(r.Spec.Name) },
+		Attached: ca.Attached.SaverOf(r).Save,
+		Servers:  func() []workerapi.LocalServer { return ca.Servers.Of(r.Spec.Name) },
 	}
-}
-
-// configuration outlines the files that configure r's tree. It returns nil if that fails: no restore needs them.
-func (ca *Capturer) configuration(ctx context.Context, r records.Record) *workerapi.Configuration {
-	if ca.Configuration == nil {
-		return nil
+	if picker := ca.Local.Storer(r, besides...); picker != nil {
+		s.Local = picker
 	}
-	c, err := ca.Configuration(ctx, r.Spec, r.Tree(), r.Service.Name)
-	if err != nil {
-		ca.Log.Info("a restore will not compare the workload's configuration", "workload", r.Spec.Name, "error", err)
-		return nil
-	}
-	return c
+	return s
 }

@@ -149,7 +149,7 @@ func (ca *Capturer) BeginCheckpoint(
 	if options, err = ca.Dumper.Options(ctx, r); err != nil {
 		return nil, options, err
 	}
-	s := ca.subject(ctx, r)
+	s := ca.subject(ctx, r, dir.Path())
 	features, err := s.Engine.Probe(ctx)
 	if err != nil {
 		return nil, options, err

@@ -33,7 +33,12 @@ func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bo
 		}
 		here = append(here, st)
 	}
-	dirs, err := ca.Find(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}, here)
+	w := workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}
+	changed, err := ca.Local.Changed(ctx, w)
+	if err != nil {
+		return r, err
+	}
+	dirs, err := ca.Find(ctx, w, here, changed)
 	if err == nil {
 		err = r.AddFound(dirs)
 	}

@@ -26,6 +26,7 @@ import (
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/keepers"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
@@ -42,6 +43,7 @@ type Mover struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Local    *local.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 

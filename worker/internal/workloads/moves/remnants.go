@@ -114,6 +114,7 @@ func (rm remnants) Stay(ctx context.Context, id migration.ID) error {
 			return nil
 		}
 		defer mv.Attached.Confirm(ctx, e.Name, id)
+		defer mv.Local.Confirm(ctx, e.Name, id)
 		r.Apply(mv.Registry.Boot, restart.MovedIn{Crashed: canRestart(r)})
 		return mv.Here.Store.Put(r)
 	})

@@ -334,7 +334,11 @@ func (s *reservation) Discard(ctx context.Context) error {
 	if err := s.mover.endStartLocked(ctx, r); err != nil {
 		return err
 	}
-	return s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway)
+	if err := s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway); err != nil {
+		return err
+	}
+	_ = s.mover.Local.Conclude(ctx) // its check repeats that, and reports an error
+	return nil
 }
 
 // Fills implements tree.Filler.
@@ -375,6 +379,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 	}
 	s.mover.Here.SweepPrograms(ctx, r)
 	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
+	defer s.mover.Local.Confirm(ctx, s.e.Name, s.id)
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
 		return nil
 	}

@@ -2,6 +2,7 @@ package moves
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"time"
@@ -24,6 +25,17 @@ func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Receiver.Update(ctx, in)
+}
+
+// TakeLocal implements tree.TargetFiles.
+func (s *reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	arrival, err := s.mover.Local.Receive(ctx, s.id, inv, conn)
+	if arrival != nil {
+		s.Local = arrival
+	}
+	return err
 }
 
 // Tell implements tree.TargetFiles. It also offers a volume's outdated copy or what was set aside for it, which may hold
@@ -66,7 +78,7 @@ func (s *reservation) Sync(ctx context.Context) error {
 	if r.Cold == nil && r.State == records.Reserved && r.Spec.IsContainer() {
 		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.e.Name)
 	}
-	if err := s.arrival.Sync(ctx); err != nil {
+	if err := errors.Join(s.arrival.Sync(ctx), s.mover.Local.Sync()); err != nil {
 		return err
 	}
 	if err := s.List.Sync(ctx); err != nil || r.Cold != nil {

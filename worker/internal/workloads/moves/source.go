@@ -247,6 +247,7 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 	defer src.mover.Servers.Update() // its clients that stay must reach no successor
 	return src.settle(ctx, func(r *records.Record) error {
 		src.mover.Attached.Leaving(ctx, *r, src.id)
+		src.mover.Local.Leaving(r.Spec.Name)
 		// An earlier release has begun its migration, the last attempt has failed, or a cold move has left the unit's stop
 		// commands in place.
 		if !r.Service.Disarmed || r.Service.Returns || r.Service.Cold {
@@ -293,6 +294,7 @@ func (src *sourceTree) Keep(ctx context.Context, images string) error {
 	defer src.releaseChecks()
 	err := src.settle(ctx, func(r *records.Record) error {
 		src.mover.Attached.Leaving(ctx, *r, src.id)
+		src.mover.Local.Leaving(r.Spec.Name)
 		if err := src.group().Freeze(ctx); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -24,6 +25,7 @@ import (
 type outgoing struct {
 	id     migration.ID
 	sender *files.Sender
+	local  *local.Sender // nil unless local files were offered
 	// What the target wants, besides the tree's files:
 	programs *programs.Prepared
 	root     *os.File // a root that is not the tree's own; nil if none is carried
@@ -81,10 +83,24 @@ func (src *sourceTree) list() (files.List, error) {
 // Mirror implements tree.SourceFiles.
 func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := src.list()
+	if picker := src.outgoing().local; picker != nil && err == nil {
+		var dir files.Dir
+		dir, err = picker.Dir(ctx, pass.When)
+		list = append(list, dir)
+	}
 	if err == nil {
 		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
 	}
 	return found, errs.Wrap(err, "carry the files of service %s", src.e.Name)
+}
+
+// OfferLocal implements tree.SourceFiles.
+func (src *sourceTree) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
+	if conn == nil {
+		return src.mover.Local.MayGoWithout(ctx, src.rec, target)
+	}
+	src.outgoing().local, err = src.mover.Local.Offer(ctx, src.rec, conn)
+	return err
 }
 
 // Tmpfs implements tree.SourceFiles.

@@ -23,6 +23,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/local"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/servers"
 	"drover/worker/internal/workloads/services"
@@ -37,9 +38,10 @@ type Restorer struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Local    *local.Controller
+	// ForDrill gets the local files instead of Local. It is nil except in a drill.
+	ForDrill func(context.Context, local.Stored) error
 
-	// Reconfigured says how this host's configuration files differ from those of a restored tree. It may be nil.
-	Reconfigured func(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) ([]string, error)
 	// Features returns what this host's CRIU can do.
 	Features func(context.Context) engine.Features
 	// RestoresLazily reports whether this host's CRIU can let a tree run before all of its memory is there.
@@ -106,10 +108,20 @@ func (rs *Restorer) RestoreAs(
 		PlanPids(rs.Log, &r, images.Pids())
 	}
 	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files
-		m.Attached = nil
+		m.Attached, m.Local = nil, nil
 	}
 	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
 	defer done()
+	stored := local.Stored{Outline: m.LocalOutline(), Links: m.Links, Open: images.OpenLocal}
+	localNotes, localDone, err := rs.Local.Restore(ctx, r, joint.From(ctx).Names(), stored)
+	defer localDone()
+	if rs.ForDrill != nil {
+		err = rs.ForDrill(ctx, stored)
+	}
+	if err != nil {
+		return workload.Status{}, err
+	}
+	attachedNotes = append(attachedNotes, localNotes...)
 	var installed resources.Undo
 	defer installed.Run(ctx, rs.Log)
 	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
@@ -178,7 +190,7 @@ func (rs *Restorer) RestoreAs(
 	joint.From(ctx).End(nil)
 	rs.Follower.Supervise(e)
 	st := e.Status()
-	st.Notes = slices.Concat(notes, attachedNotes, rs.reconfigured(ctx, m))
+	st.Notes = slices.Concat(notes, attachedNotes)
 	return st, nil
 }
 
@@ -200,16 +212,4 @@ func (rs *Restorer) Resume(
 		m.Options.ClosedTCP = false
 		return m.IsOf(name, "restore point "+dir)
 	})
-}
-
-// reconfigured returns notes on how this host's configuration differs from that of a restored tree.
-func (rs *Restorer) reconfigured(ctx context.Context, m snapshot.Manifest) []string {
-	if rs.Reconfigured == nil || m.Setup.Configuration == nil {
-		return nil
-	}
-	notes, err := rs.Reconfigured(ctx, m.Spec, m.Unit, m.Setup.Configuration)
-	if err != nil {
-		return []string{"its configuration was not compared with this host's: " + err.Error()}
-	}
-	return notes
 }

@@ -1,0 +1,23 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	workerapi "drover/worker/api"
+)
+
+func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (workerapi.LocalState, error) {
+	if s.local == nil {
+		return workerapi.LocalState{}, errors.ErrUnsupported
+	}
+	items, err := s.local.Items(ctx, q)
+	return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
+}
+
+func (s service) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {
+	if s.local == nil {
+		return errors.ErrUnsupported
+	}
+	return s.local.Decide(ctx, d)
+}

@@ -1,0 +1,126 @@
+package local
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/install"
+	"drover/worker/internal/files/inventory"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/state/records"
+)
+
+// Stored are the local files of a checkpoint or restore point.
+type Stored struct {
+	Outline []byte // empty if it has none
+	Links   []workerapi.VolumeLink
+	// Open opens their copy.
+	Open func() (mirror.Volume, error)
+}
+
+// unpack decides about a checkpoint's offers, and fills the arrival's copy with those that are wanted. Nobody is asked: in a
+// conflict the workload gets what it claims, unless another service uses that, and the host keeps the rest.
+func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []string, stored Stored, begin func(*Arrival, Outline) error) (*Arrival, error) {
+	outline, err := ParseOutline(stored.Outline)
+	if err != nil {
+		return nil, err
+	}
+	t, err := c.targetFor(ctx, spec, outline.Host, members, linkPaths(stored.Links))
+	if err != nil {
+		return nil, err
+	}
+	a := c.newArrival(t, outline)
+	a.merge.EditsSince = outline.Time
+	for _, o := range outline.Offers {
+		v, err := t.judge(o)
+		if v.outcome == conflict {
+			v, err = verdict{outcome: take, mode: install.Add}, nil
+			if o.Claim != unclaimed && t.userOf(o) == "" {
+				v.mode = install.Replace
+			}
+		}
+		if err != nil && o.Claim != unclaimed {
+			return nil, err
+		}
+		if err == nil {
+			a.accept(o, v)
+		}
+	}
+	if err := begin(a, outline); err != nil || len(a.parts) == 0 {
+		return a, err
+	}
+	from, err := stored.Open()
+	if err != nil {
+		return a, err
+	}
+	defer from.Dir.Close()
+	from.Skip = func(name string) bool { return name != "." && !a.paths.Meets(absolute(name)) }
+	return a, files.Unpack(ctx, []mirror.Volume{from}, func(mirror.Copy) (mirror.Volume, error) { return files.Dir{Host: a.merge.Copy}.OpenCopy() })
+}
+
+// Restore installs the local files of a checkpoint from which r's workload is about to be restored, with the named other
+// members of its set. The caller calls done when the record says how that has ended, also after an error.
+func (c *Controller) Restore(ctx context.Context, r records.Record, members []string, stored Stored) (notes []string, done func(), _ error) {
+	if c == nil || len(stored.Outline) == 0 {
+		return nil, func() {}, nil
+	}
+	done = func() {
+		c.mu.Lock()
+		if p := c.state.Arrivals[r.Spec.Name]; p != nil {
+			p.isRestoring = false
+		}
+		c.mu.Unlock()
+		_ = c.Conclude(context.WithoutCancel(ctx)) // Check repeats it, and reports an error
+	}
+	a, err := c.unpack(ctx, r.Spec, members, stored, func(a *Arrival, o Outline) error { return a.begin(r, o) })
+	if err == nil {
+		err = cmp.Or(a.Install(ctx), c.Sync())
+	}
+	if err != nil {
+		return nil, done, errs.Wrap(err, "restore the local files of service %s", r.Spec.Name)
+	}
+	if len(a.kept) > 0 {
+		notes = append(notes, "this host keeps its own "+some(a.kept)+"; `drover cp` fetches the saved ones from a restore point")
+	}
+	return notes, done, nil
+}
+
+// ForDrill returns a function that puts a restore point's local files into a scratch view of this host, such as an overlay,
+// as a recovery would. dir is a new directory for their copy.
+func (c *Controller) ForDrill(ctx context.Context, spec workload.Spec, members []string, stored Stored, dir string) (func(view string), error) {
+	if c == nil || len(stored.Outline) == 0 {
+		return func(string) {}, nil
+	}
+	a, err := c.unpack(ctx, spec, members, stored, func(a *Arrival, _ Outline) error {
+		a.merge.Copy = dir
+		return os.MkdirAll(dir, 0o700)
+	})
+	if err != nil {
+		return nil, errs.Wrap(err, "unpack the local files of service %s", spec.Name)
+	}
+	return func(view string) {
+		a.merge.Root = view
+		for _, p := range slices.SortedFunc(slices.Values(a.fresh), func(a, b inventory.Path) int { return cmp.Compare(a, b) }) {
+			var plan install.Plan
+			if err := cmp.Or(a.merge.Plan(ctx, &plan, a.parts[p], nil), a.merge.Apply(ctx, plan.Changes)); err != nil {
+				c.here.Log.Warn("a drill's copy lacks local files", "workload", spec.Name, "path", p, "error", err) // its probes decide
+			}
+		}
+	}, nil
+}
+
+// some joins the first few names.
+func some(names []string) string {
+	const most = 5
+	if len(names) > most {
+		names = append(slices.Clone(names[:most]), "…")
+	}
+	return strings.Join(names, ", ")
+}
