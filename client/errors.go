@@ -37,6 +37,7 @@ const (
 	EarlierData    = errs.EarlierData
 	NeedsVolume    = errs.NeedsVolume
 	NoSuchHost     = errs.NoSuchHost
+	OnlyCopy       = errs.OnlyCopy
 	PointDamaged   = errs.PointDamaged
 	PortsStay      = errs.PortsStay
 	Unprepared     = errs.Unprepared

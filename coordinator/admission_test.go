@@ -64,7 +64,7 @@ func TestWhoIsRemovedIsOutAtEveryCoordinator(t *testing.T) {
 		for name := range c.coordinators {
 			c.waitFor(name+" knows the host", func() bool { _, err := at(name).Hosts(t.Context()); return err == nil })
 		}
-		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{}); err != nil {
+		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		for name := range c.coordinators {
@@ -76,7 +76,7 @@ func TestWhoIsRemovedIsOutAtEveryCoordinator(t *testing.T) {
 func TestTheCertificatesOfAHostAreWorthNothingOnceItHasJoinedAnew(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		stolen, _ := c.enter("beta", "worker", "beta:7202")
-		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{}); err != nil {
+		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		c.enter("beta", "worker", "beta:7202")
@@ -91,7 +91,7 @@ func TestTheCertificatesOfAHostAreWorthNothingOnceItHasJoinedAnew(t *testing.T) 
 func TestAUsedTokenLetsNobodyInAgain(t *testing.T) {
 	for role, remove := range map[string]func(*cluster) error{
 		"worker": func(c *cluster) error {
-			_, err := c.any().RemoveHost(c.t.Context(), "new", api.RemoveHostOptions{})
+			_, err := c.any().RemoveHost(c.t.Context(), "new", api.RemoveHostOptions{Force: true})
 			return err
 		},
 		"coordinator": func(c *cluster) error { _, err := c.any().RemoveCoordinator(c.t.Context(), "new"); return err },

@@ -161,6 +161,8 @@ type fakeWorker struct {
 	carries    int64                          // bytes of volumes, of each tree
 	objects    []workerapi.Finding            // of its look at each tree
 	services   []workerapi.Service            // that are no workloads
+	local      []workerapi.LocalItem          // before its decisions are applied
+	decisions  workerapi.LocalDecisions
 	examined   map[string][]workerapi.Finding // of its look at those, by the name that they would get
 	judgeFor   time.Duration
 	copyFor    time.Duration
@@ -225,6 +227,7 @@ func (h *fakeWorker) facts() workerapi.HostFacts {
 		}
 	}
 	f.Format = cmp.Or(h.protocol, protocol.Current)
+	f.DecisionsSum, f.Undecided = h.decisions.Sum(), h.undecided()
 	return f
 }
 

@@ -15,6 +15,7 @@ import (
 	"drover/coordinator/internal/health"
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/local"
 	"drover/coordinator/internal/maintenances"
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/networks"
@@ -33,6 +34,7 @@ import (
 type lead struct {
 	fleet        *fleet.Fleet
 	status       *status.Status
+	local        *local.Inventories
 	lifecycle    *lifecycle.Lifecycle
 	moves        *moves.Moves
 	discovery    *discovery.Discovery
@@ -58,7 +60,9 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	n, l := c.node, &lead{}
 	l.fleet = fleet.New(ctx, n, c.members, c.cfg.Workers, time.Now())
 	l.status = status.New(n, l.fleet)
+	l.local = local.New(n, l.fleet)
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
+	l.lifecycle.RefuseOnlyCopies = l.local.RefuseOnlyCopies
 	l.moves = moves.New(n, c.members, l.fleet, l.status, l.lifecycle)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
 	l.preparation = preparation.New(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
@@ -143,6 +147,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	leadMembers := func(ctx context.Context) { c.members.Lead(ctx, l.fleet.LastFacts) }
 	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
 		l.protection.KeepVerified, l.operations.Serve, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
+		l.local.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

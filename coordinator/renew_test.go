@@ -32,7 +32,7 @@ func TestAHostIsCertifiedAnewAndNobodyElse(t *testing.T) {
 		wantKind(t, "another key", err, errs.Forbidden)
 		_, err = c.any().Renew(t.Context(), key)
 		wantKind(t, "an operator's", err, errs.Forbidden)
-		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{}); err != nil {
+		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		after := link.NewPool(id, link.WithDial(c.net.From("beta"))) // the others' connections are closed
@@ -72,7 +72,7 @@ func TestAHostWhoseCertificatesHaveExpiredMayRenewThemAndNothingElse(t *testing.
 				t.Errorf("renewed at %s it is %s until %s", name, next.Principal(), next.Expires())
 			}
 		}
-		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{}); err != nil {
+		if _, err := c.any().RemoveHost(t.Context(), "beta", api.RemoveHostOptions{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		gone := link.NewPoolFor(link.AsLapsed(id), link.WithDial(c.net.From("beta")))

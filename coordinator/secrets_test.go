@@ -22,7 +22,7 @@ import (
 )
 
 // secretMark is in the environment of the workloads and in the command of the maintenance. It is also what the command
-// of a fake host prints.
+// of a fake host prints, and the name of people's files.
 const secretMark = "secret"
 
 // belowOperator has requests that succeed for every route that takes less than an operator. In a path, {id} is a
@@ -34,6 +34,7 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"GET /v1/explanation":                {{"/v1/explanation?name=redis", ""}, {"/v1/explanation?name=maintenance/m", ""}, {"/v1/explanation?name=alpha", ""}, {"/v1/explanation?name={id}", ""}},
 	"GET /v1/networks":                   {{}},
 	"GET /v1/hosts/{name}/passing":       {{"/v1/hosts/alpha/passing", ""}},
+	"GET /v1/hosts/{name}/local/summary": {{"/v1/hosts/alpha/local/summary", ""}},
 	"GET /v1/hosts":                      {{}},
 	"GET /v1/workloads":                  {{}, {"/v1/workloads?spec-once", ""}},
 	"GET /v1/workloads/{name}":           {{"/v1/workloads/redis", ""}, {"/v1/workloads/web", ""}},
@@ -86,6 +87,7 @@ func (c *cluster) withSecrets() (placeholders []string) {
 	slow := c.addHost("slow")
 	c.world.mu.Lock()
 	slow.copyFor = time.Hour
+	c.world.hosts["alpha"].local = []workerapi.LocalItem{localFile("/home/ann/"+secretMark, workerapi.Undecided, "1")}
 	c.world.mu.Unlock()
 	must(c.any().Maintain(ctx, api.MaintenanceSpec{
 		Name: "m", Hosts: []string{"gamma"}, AtOnce: 1, Command: "login " + secretMark, Timeout: time.Minute,
@@ -95,6 +97,7 @@ func (c *cluster) withSecrets() (placeholders []string) {
 		spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{name}, Env: []string{"PASSWORD=" + secretMark}}
 		must(c.any().Run(ctx, api.RunRequest{Host: host, Spec: spec}))(t)
 	}
+	c.decide("alpha", api.DecisionChange{Stay: []string{"/home/bob/" + secretMark}})
 	c.protect(everyMinute())
 	must(c.drill(ofRedis(port("1"))))(t)
 	must(c.any().Apply(ctx, api.PlanSpec{

@@ -14,6 +14,7 @@ import (
 	"drover/coordinator/internal/health"
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/local"
 	"drover/coordinator/internal/maintenances"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/internal/moves"
@@ -48,6 +49,7 @@ type service struct {
 	*heartbeats.Receiver
 	*heartbeats.Relay
 	*lifecycle.Lifecycle
+	*local.Inventories
 	*maintenancesPart
 	*members.Members
 	*moves.Moves
@@ -73,7 +75,7 @@ type (
 func newService(c *Coordinator, l *lead) api.Calls {
 	return service{ // without keys, so that no part can be left out
 		rpc.Seal{}, l, c.node, c.API(),
-		l.archive, l.backups, l.discovery, l.drills, l.health, l.heartbeats, c.relay, l.lifecycle, l.maintenances, c.members,
+		l.archive, l.backups, l.discovery, l.drills, l.health, l.heartbeats, c.relay, l.lifecycle, l.local, l.maintenances, c.members,
 		l.moves, l.networks, l.operations, l.plans, l.preparation, l.protection, l.recovery, l.status, l.takeover,
 	}
 }

@@ -51,7 +51,7 @@ func withTypist(t *testing.T, cluster func(*fake) api.Coordinator, f func(typist
 		"--role": "operator", "token new --role": "worker", "join --role": "worker", "--moving": "2", "--every": "1m", "--pid": "1",
 		"--unpublish": "6379", "--dir": "/var/tmp/web", "--point": "2026-03-07T12:00:00Z", "--address": "10.0.0.50/24", "--cron": "0 3 * * *",
 		"--key": filepath.Join(dir, "key.pub"), "--env-file": filepath.Join(dir, "env"), "--rootfs": "/srv/root", "--remove-volume": "/srv/web",
-		"--host": "alpha", "--off": "alpha", "--to": "beta", "--vouch": "beta", "resolve --off": "beta",
+		"--host": "alpha", "--off": "alpha", "--to": "beta", "--vouch": "beta", "--take": "/srv/web", "resolve --off": "beta",
 		"cluster recovery-key": filepath.Join(dir, "recovery.key"), "resolve --" + filled: "--" + string(api.TargetIsDead),
 		"adopt " + filled + "=ADDRESS/PREFIX": "nginx=10.0.0.50/24",
 

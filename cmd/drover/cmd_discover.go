@@ -89,6 +89,8 @@ const (
 // withServices adds to a host what runs there besides its workloads. That is without the doctor's word if this takes
 // long, or if the caller's role does not allow it.
 func withServices(ctx context.Context, c *cluster, h render.Host) render.View {
+	local := make(chan *api.LocalSummary, 1)
+	go func() { local <- localSummary(ctx, c, h.Name) }()
 	q := api.UnmanagedQuery{Hosts: []string{h.Name}}
 	soon, cancel := context.WithTimeout(ctx, listedWithin)
 	defer cancel()
@@ -106,7 +108,7 @@ func withServices(ctx context.Context, c *cluster, h render.Host) render.View {
 			all = examined
 		}
 	}
-	return render.HostAndServices{Host: h, Unmanaged: all[0]}
+	return render.HostAndServices{Host: h, Unmanaged: all[0], Local: <-local}
 }
 
 // sayLeft names what goes down with hosts besides their workloads.

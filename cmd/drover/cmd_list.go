@@ -24,6 +24,7 @@ func (a *app) cmdList() *cobra.Command {
 	for _, c := range cmd.Commands() {
 		c.Aliases = append(c.Aliases, strings.TrimSuffix(c.Name(), "s"))
 	}
+	cmd.AddCommand(a.cmdListLocal())
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

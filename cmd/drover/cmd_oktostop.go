@@ -21,7 +21,7 @@ var pageOKToStop = page{
 
 Services that drover does not manage are always named. They fail the check too, unless drover host keep has marked them or drover cluster unmanaged says "warn".
 
-The command changes nothing, so the answer stays valid only for cordoned hosts. To see whether a drain would empty them, use drover drain --dry-run.`,
+The command changes nothing, so the answer stays valid only for cordoned hosts. To see whether a drain would empty them, use drover drain --dry-run. It does not say that their disks can go: drover list local and drover rm host/NAME check that.`,
 	example: `drover ok-to-stop alpha`,
 	exits:   exits{errs.Refused: "the hosts cannot be powered off now", errs.NotFound: "there is no such host"},
 }
@@ -60,6 +60,7 @@ func (v stopView) WriteText(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
 	}
+	fmt.Fprintln(w, "keep the disks: this has not checked what exists only there, which drover rm host/NAME does")
 	for _, name := range v.Staying {
 		fmt.Fprintf(w, "%s goes down with its host, and starts when that has booted\n", name)
 	}

@@ -19,7 +19,7 @@ var pageRemove = page{
 	long: `A name alone always means a service. Anything else needs its kind:
 
   SERVICE           one that has exited, with its output and restore points
-  host/NAME         an empty host; drain it first
+  host/NAME         a drained host that has the only copy of nothing
   coordinator/NAME  a coordinator, permanently
   network/NAME      a network in which no service has an address
   group/NAME        a group's rules and membership; its services keep running
@@ -35,6 +35,8 @@ An adopted unit can be started again on the host that owned the service. Hosts t
 Volume files remain on every host where the service ended, unless a move has taken them elsewhere. The command lists those directories, and any host that did not answer.
 
 --host removes only the leftovers on a host that does not own the service: a fenced copy, or the remains of one that has ended. The files of a copy that a move has left go too; those of one that a recovery has replaced stay. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the service. If the host has nothing but restore points that belong to no service, it deletes those.
+
+A host is refused while it has a file, package, account, unit or job that no other host has, and that drover decide has not left there. It is also refused if it cannot tell. With --off or --force it is not asked; use --force for a host that you no longer trust.
 
 A removed host's certificates are revoked. It, or another machine, can join under the same name with a new token. After --off its services stay listed as lost. Use drover recover or drover restore to bring one back, drover run to start it again, or drover rm to remove it. --off is refused if the host answers, or takes part in a move that could still save the service; the error names the next step.
 
@@ -54,7 +56,8 @@ drover rm operator/alice`,
 	exits: exits{
 		errs.NotFound: "there is no such object, or --host has no copy",
 		errs.Conflict: "the service is moving, or it runs, has a fenced copy, or may exist only as restore points (use --force); " +
-			"--host is its owner; the host has services or an undecided move; the network is in use; it is the last admin or coordinator, or too few others answer",
+			"--host is its owner; the host has services, an undecided move or the only copy of something; " +
+			"the network is in use; it is the last admin or coordinator, or too few others answer",
 		errs.Refused: "--off was given, but the host answers",
 	},
 }
@@ -62,8 +65,11 @@ drover rm operator/alice`,
 var (
 	// removable lists the kinds of object that drover rm takes.
 	removable = []string{"service", "host", "coordinator", "network", "group", "operator"}
-	// removalFlags has the one kind to which each flag of drover rm applies.
-	removalFlags = []struct{ flag, kind string }{{"host", "service"}, {"force", "service"}, {"off", "host"}, {"yes", "coordinator"}}
+	// removalFlags has the kinds to which each flag of drover rm applies.
+	removalFlags = []struct {
+		flag  string
+		kinds []string
+	}{{"host", []string{"service"}}, {"force", []string{"service", "host"}}, {"off", []string{"host"}}, {"yes", []string{"coordinator"}}}
 )
 
 // removal is one run of drover rm.
@@ -103,7 +109,7 @@ func (a *app) cmdRemove() *cobra.Command {
 
 func (r *removal) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&r.service.Host, "host", "", "remove only the service's copy on this host, which must not be the owner")
-	flags.BoolVar(&r.service.Force, "force", false, "kill the service and its fenced copies at once, and delete what may be the only copy")
+	flags.BoolVar(&r.service.Force, "force", false, "kill the service and its fenced copies at once, and delete what may be the only copy; of a host, do not ask what exists only there")
 	flags.BoolVar(&r.host.Off, "off", false, "confirm that the silent host is permanently off and its services are lost")
 	flags.BoolVar(&r.confirmed, "yes", false, "remove a coordinator without asking for confirmation")
 }
@@ -111,8 +117,8 @@ func (r *removal) addFlags(flags *pflag.FlagSet) {
 // check refuses the flags of another kind of object, since the user may mean such an object.
 func (r *removal) check(cmd *cobra.Command) error {
 	for _, f := range removalFlags {
-		if cmd.Flags().Changed(f.flag) && f.kind != r.kind {
-			return badUse(cmd, "--%s is for %s/NAME, and this would remove %s/%s", f.flag, f.kind, r.kind, r.name)
+		if cmd.Flags().Changed(f.flag) && !slices.Contains(f.kinds, r.kind) {
+			return badUse(cmd, "--%s is for %s/NAME, and this would remove %s/%s", f.flag, f.kinds[0], r.kind, r.name)
 		}
 	}
 	if cmd.Flags().Changed("host") && r.service.Host == "" { // perhaps an unset shell variable
@@ -132,6 +138,7 @@ func (r *removal) remove(ctx context.Context, c *cluster, args []string) (err er
 		return r.removeCoordinator(ctx, c, r.name, r.confirmed)
 	case "host":
 		removed := render.HostRemoved{Confirmation: done}
+		r.host.Force = r.service.Force
 		removed.HostRemoval, err = c.RemoveHost(ctx, r.name, r.host)
 		view = removed
 	case "network":

@@ -17,8 +17,8 @@ var pageShow = page{
 	long: `Shows the details of the named object. The kinds are:
 
   service      command, address, state and processes
-  host         kernel, engine, tracker, memory, missing features and unmanaged
-               services
+  host         kernel, engine, tracker, memory, missing features, unmanaged
+               services, and how much exists only there
   move         phases, rounds, pause and the doctor's findings
   plan         limits, each move's target, state, ID and reason for failure
   set          its host, protection, order, addresses, volumes and members

@@ -35,7 +35,8 @@ type fake struct {
 	plans      map[string]api.Plan
 	operators  []api.Operator
 	rules      api.UnmanagedRules
-	drills     []api.Drill // oldest first
+	decisions  workerapi.LocalDecisions // of beta
+	drills     []api.Drill              // oldest first
 	aborted    chan struct{}
 	watched    chan struct{} // closed when whoever watched late has seen its end
 	read       int           // looks at the files of large
@@ -331,7 +332,7 @@ func (f *fake) RemoveHost(_ context.Context, name string, o api.RemoveHostOption
 	case o.Off:
 		return api.HostRemoval{Lost: []string{"lost"}}, nil
 	}
-	return api.HostRemoval{}, nil
+	return api.HostRemoval{Local: &api.LocalSummary{Host: name, Left: api.LocalAmount{Items: 2, Bytes: 3e6}}}, nil
 }
 
 func (f *fake) Cordon(_ context.Context, name string, on bool) (api.Host, error) {

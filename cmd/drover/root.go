@@ -73,7 +73,7 @@ func newRoot(a *app) *cobra.Command {
 		"services": {a.cmdRun(), a.cmdDiscover(), a.cmdAdopt(), a.cmdStop(), a.cmdStart(), a.cmdRestart(), a.cmdUpdate(),
 			a.cmdContinue(), a.cmdRemove(), a.cmdRelease(), a.cmdRearm(), a.cmdExec(), a.cmdCp()},
 		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
-		"plan": {a.cmdApply(), a.cmdPlan(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(), a.cmdPrepare(),
+		"plan": {a.cmdApply(), a.cmdPlan(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(), a.cmdPrepare(), a.cmdDecide(),
 			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(), a.cmdReturn(), a.cmdOKToStop(), a.cmdGroup(), a.cmdNetwork()},
 		"protect": {a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(), a.cmdDrill(), a.cmdCheckpoint(), a.cmdRestore()},
 		"watch": {a.cmdList(), a.cmdShow(), a.cmdWatch(), a.cmdLogs(), a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(),

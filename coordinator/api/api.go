@@ -48,6 +48,8 @@ type Host struct {
 type RemoveHostOptions struct {
 	// the caller declares the machine switched off or permanently disconnected
 	Off bool `json:"off,omitempty"`
+	// Force removes a host without asking what exists only there, for example one that is no longer trusted.
+	Force bool `json:"force,omitempty"`
 }
 
 // HostRemoval is the result of RemoveHost.
@@ -60,6 +62,8 @@ type HostRemoval struct {
 	SetAside []workerapi.SetAside `json:"set_aside,omitempty"`
 	OldData  []workerapi.OldData  `json:"old_data,omitempty"`
 	Points   []string             `json:"points,omitempty"`
+	// Local is what the last check has found on the host. It is nil after Off or Force.
+	Local *LocalSummary `json:"local,omitempty"`
 }
 
 // Workload combines a workload's record with its host's last report.

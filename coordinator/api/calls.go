@@ -185,7 +185,8 @@ type Calls interface {
 	SetOperator(ctx context.Context, op Operator) error // role "" removes
 	// RemoveHost removes a host and stops accepting its certificates. If it owns workloads or is about to, RemoveHost
 	// returns errs.Conflict unless the caller declares it permanently off; the workloads are then lost. Declaring a
-	// host off while it still reports returns errs.Refused.
+	// host off while it still reports returns errs.Refused. Without Off or Force the host must answer, and have no
+	// LocalItem that is OnlyHere; if it has one, the error has errs.OnlyCopy.
 	//drover:call DELETE /v1/hosts/{name} NeedAdmin
 	RemoveHost(ctx context.Context, name string, o RemoveHostOptions) (HostRemoval, error)
 	// Resolve records the caller's decision about a host that a migration waits for. It returns errs.Conflict if
@@ -299,6 +300,19 @@ type Calls interface {
 	UnmanagedRules(ctx context.Context) (UnmanagedRules, error)
 	//drover:call POST /v1/unmanaged/rules NeedOperator
 	ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error)
+
+	// Calls for the local state of hosts.
+
+	// Local lists what a host has beyond a fresh installation, and which of that no other host has. It changes nothing.
+	//drover:call GET /v1/hosts/{name}/local NeedOperator
+	Local(ctx context.Context, host string) (Local, error)
+	// LocalSummary counts the same. Its answer may be a minute old.
+	//drover:call GET /v1/hosts/{name}/local/summary NeedMember
+	LocalSummary(ctx context.Context, host string) (LocalSummary, error)
+	// Decide changes the decisions about a host's local state, and returns them all once the host has them. If it returns
+	// errs.Unavailable because the host is silent, the change may be recorded; the host then gets it later.
+	//drover:call POST /v1/hosts/{name}/decisions NeedOperator
+	Decide(ctx context.Context, host string, change DecisionChange) (workerapi.LocalDecisions, error)
 
 	// Calls for cluster networks.
 

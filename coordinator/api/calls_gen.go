@@ -111,6 +111,9 @@ var table = call.Table[Calls]{
 	{Name: "Discover", Method: Calls.Discover, Pattern: "POST /v1/unmanaged/examine", Need: string(NeedOperator)},
 	{Name: "UnmanagedRules", Method: Calls.UnmanagedRules, Pattern: "GET /v1/unmanaged/rules", Need: string(NeedMember)},
 	{Name: "ChangeUnmanaged", Method: Calls.ChangeUnmanaged, Pattern: "POST /v1/unmanaged/rules", Need: string(NeedOperator)},
+	{Name: "Local", Method: Calls.Local, Pattern: "GET /v1/hosts/{name}/local", Need: string(NeedOperator)},
+	{Name: "LocalSummary", Method: Calls.LocalSummary, Pattern: "GET /v1/hosts/{name}/local/summary", Need: string(NeedMember)},
+	{Name: "Decide", Method: Calls.Decide, Pattern: "POST /v1/hosts/{name}/decisions", Need: string(NeedOperator)},
 	{Name: "Networks", Method: Calls.Networks, Pattern: "GET /v1/networks", Need: string(NeedMember)},
 	{Name: "AddNetwork", Method: Calls.AddNetwork, Pattern: "POST /v1/networks", Need: string(NeedAdmin)},
 	{Name: "RemoveNetwork", Method: Calls.RemoveNetwork, Pattern: "POST /v1/networks/{name}/remove", Need: string(NeedAdmin)},
@@ -408,6 +411,15 @@ func (via proxy) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {
 }
 func (via proxy) ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error) {
 	return call.Get[UnmanagedRules](ctx, via.Proxy, "ChangeUnmanaged", &change)
+}
+func (via proxy) Local(ctx context.Context, host string) (Local, error) {
+	return call.Get[Local](ctx, via.Proxy, "Local", &host)
+}
+func (via proxy) LocalSummary(ctx context.Context, host string) (LocalSummary, error) {
+	return call.Get[LocalSummary](ctx, via.Proxy, "LocalSummary", &host)
+}
+func (via proxy) Decide(ctx context.Context, host string, change DecisionChange) (workerapi.LocalDecisions, error) {
+	return call.Get[workerapi.LocalDecisions](ctx, via.Proxy, "Decide", &host, &change)
 }
 func (via proxy) Networks(ctx context.Context) ([]Network, error) {
 	return call.Get[[]Network](ctx, via.Proxy, "Networks")

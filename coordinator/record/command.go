@@ -78,6 +78,7 @@ const (
 	TypeBackupsSet       Type = "backups-set"
 
 	TypeUnmanagedSet Type = "unmanaged-set"
+	TypeHostDecide   Type = "host-decide"
 
 	TypeNetworkAdd    Type = "network-add"
 	TypeNetworkRemove Type = "network-remove"
@@ -181,6 +182,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeBackupsSet:       decode[BackupsSet],
 
 	TypeUnmanagedSet: decode[UnmanagedSet],
+	TypeHostDecide:   decode[HostDecide],
 
 	TypeNetworkAdd:    decode[NetworkAdd],
 	TypeNetworkRemove: decode[NetworkRemove],

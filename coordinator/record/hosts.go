@@ -238,13 +238,23 @@ func (r HostRemove) apply(s *State, c meta) error {
 	if r.Off {
 		return r.applyOff(s, c)
 	}
+	if err := s.RefuseHostInUse(r.Name); err != nil {
+		return err
+	}
+	s.dropHost(r.Name)
+	s.dropUsedTokens("worker", r.Name)
+	return nil
+}
+
+// RefuseHostInUse returns an error if a host owns a workload, or may get one.
+func (s *State) RefuseHostInUse(host string) error {
 	owned, first, allEnded := 0, "", true
 	for name, w := range s.Workloads {
 		m, moving := s.Migrations[w.Migration]
-		mayGet := moving && m.Target == r.Name && !m.Phase.Decided() || w.Before != nil && w.Before.Owner == r.Name
+		mayGet := moving && m.Target == host && !m.Phase.Decided() || w.Before != nil && w.Before.Owner == host
 		// While its copy is held in probation the source may still get the workload back.
-		mayGet = mayGet || s.sparesHeldSources() && moving && m.Source == r.Name && m.reclaimable()
-		if w.Owner != r.Name && !mayGet {
+		mayGet = mayGet || s.sparesHeldSources() && moving && m.Source == host && m.reclaimable()
+		if w.Owner != host && !mayGet {
 			continue
 		}
 		owned++
@@ -254,14 +264,12 @@ func (r HostRemove) apply(s *State, c meta) error {
 		}
 	}
 	if owned > 0 {
-		err := conflict("host %s still has %d services, %s among them", r.Name, owned, first)
+		err := conflict("host %s still has %d services, %s among them", host, owned, first)
 		if allEnded {
-			return err.WithNext("a drain moves only what runs: drover start %s, then drover drain %s; if it is not wanted: drover rm %[1]s", first, r.Name)
+			return err.WithNext("a drain moves only what runs: drover start %s, then drover drain %s; if it is not wanted: drover rm %[1]s", first, host)
 		}
-		return err.WithNext("drover drain %s", r.Name)
+		return err.WithNext("drover drain %s", host)
 	}
-	s.dropHost(r.Name)
-	s.dropUsedTokens("worker", r.Name)
 	return nil
 }
 

@@ -15,7 +15,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if change.kind() != TypeOperationPut { // it is proposed only once the level has risen
+		if kind := change.kind(); kind != TypeOperationPut && kind != TypeHostDecide { // these are proposed only once the level has risen
 			types = append(types, reflect.TypeOf(change))
 		}
 	}

@@ -103,6 +103,8 @@ type Host struct {
 	CordonFor CordonFor `json:"cordon_for,omitempty"`
 	// Keep names the unmanaged services that may go down with it. The list is replaced, not changed.
 	Keep []string `json:"keep,omitempty"`
+	// Decisions say what becomes of its local state. The lists are sorted, and replaced, not changed.
+	Decisions workerapi.LocalDecisions `json:"decisions,omitzero"`
 	// Tunnel is the host's tunnel endpoint. It is zero until the cluster has a network and the host has reported.
 	Tunnel routes.Member `json:"tunnel,omitzero"`
 }

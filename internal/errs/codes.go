@@ -13,6 +13,7 @@ const (
 	EarlierData    Code = "earlier-data"     // a new service would start without the data of a lost or removed one
 	NeedsVolume    Code = "needs-volume"     // a container can be adopted only with a --volume
 	NoSuchHost     Code = "no-such-host"     // the cluster has no host of that name
+	OnlyCopy       Code = "only-copy"        // a host that is to be removed has something that no other host has
 	PointDamaged   Code = "point-damaged"    // this copy of a restore point is damaged; it is about the damage
 	PortsStay      Code = "ports-stay"       // a service has ports on its host, and no address that moves with them
 	Unprepared     Code = "unprepared"       // the host lacks something for which the advice is drover prepare

@@ -49,6 +49,13 @@ var elsewhere = map[string]string{
 	"drover prepare beta":           "cmd/drover, prepare.txtar",
 	"drover prepare beta web":       "cmd/drover, prepare.txtar",
 
+	"drover list local beta":                                   "cmd/drover, local.txtar",
+	"drover list local beta --verbose":                         "cmd/drover, local.txtar",
+	"drover decide beta --take /srv/media":                     "cmd/drover, local.txtar",
+	"drover decide beta --stay /var/backups/old /root/scratch": "cmd/drover, local.txtar",
+	"drover decide beta --forget /root/scratch":                "cmd/drover, local.txtar",
+	"drover decide beta --stay-all":                            "cmd/drover, local.txtar",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 

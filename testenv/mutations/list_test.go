@@ -105,6 +105,7 @@ var breakages = []breakage{
 	{"a refused restore takes the ownership", []edit{{lives, "return record.WorkloadReturn{Name: w.Name, Epoch: w.Epoch}", "return Ended(w, st)"}}, "./coordinator/life"},
 	{"a workload is removed in place of a copy", []edit{{removal, "case w.Owner == o.Host:", "case false:"}}, "./coordinator -run InPlaceOfACopy"},
 	{"the last files of a workload go with it", []edit{{removal, "return left.State != workload.Fenced || owners.Epoch < left.Epoch", "return false"}}, "./coordinator"},
+	{"a host is removed with the only copy of a file", []edit{{"coordinator/internal/local/local.go", "if item.OnlyHere {", "if false {"}}, "./coordinator -run OnlyCopyOfAnything"},
 	{"a tree that was lost with its host lives on in the record", []edit{{lives, "if ended && st.Epoch < w.Epoch", "if false && ended"}}, ""},
 	{"a tree runs on whose workload was given to another host", []edit{{lives,
 		"lives && (w.Owner != host || w.Ended()) && w.Epoch > st.Epoch", "false && lives"}}, ""},

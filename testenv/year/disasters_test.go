@@ -48,12 +48,25 @@ func (w *world) replaceWorker(args []string) {
 	m := w.machine(args[0])
 	w.do("drain", m.Name, "--probation", "300ms")
 	defer w.seize(m)()
-	w.do("rm", "host/"+m.Name)
+	if refused := w.do("rm", "host/"+m.Name); strings.Contains(refused.advice(), "drover decide") {
+		w.removeWithOnlyCopies(m.Name)
+	}
 	var hosts []api.Host
 	w.insist("list the hosts", func() bool { return read(w, &hosts, (*drover.Client).Hosts) })
 	if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == m.Name }) {
 		w.joinLocked(m, "systemctl stop drover-worker")
 	}
+}
+
+// removeWithOnlyCopies gives up what exists only on a drained host. If the host is not removed after all, that is taken
+// back, since services may return there.
+func (w *world) removeWithOnlyCopies(host string) {
+	var decided struct{ Stay []string }
+	w.do("decide", host, "--stay-all")
+	if w.do("rm", "host/"+host).ok() || !w.ask(&decided, "decide", host) || len(decided.Stay) == 0 {
+		return
+	}
+	w.do(append([]string{"decide", host, "--forget"}, decided.Stay...)...)
 }
 
 func (w *world) replaceCoordinator(args []string) {

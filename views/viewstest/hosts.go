@@ -40,6 +40,11 @@ func (f *Fleet) Unmanaged(_ context.Context, q api.UnmanagedQuery) ([]api.Unmana
 	}}}, nil
 }
 
+// LocalSummary implements api.Calls.
+func (f *Fleet) LocalSummary(_ context.Context, host string) (api.LocalSummary, error) {
+	return api.LocalSummary{Host: host, OnlyHere: api.LocalAmount{Items: 3, Bytes: 5e9}, NeedsDecision: api.LocalAmount{Items: 1, Bytes: 4e9}}, nil
+}
+
 // Networks implements api.Calls.
 func (f *Fleet) Networks(context.Context) ([]api.Network, error) {
 	inner := routes.Network{Name: "inner", Range: netip.MustParsePrefix("10.88.0.0/16"), MTU: 1450}

@@ -230,6 +230,7 @@ var deeds = map[string]deed{
 	"step":                       {"aborted move", api.KindMigration}, // the only step that a person proposes
 	"bandwidth":                  {"limited move", api.KindMigration},
 	"resolve":                    {"resolved move", api.KindMigration},
+	"host-decide":                {"decided about the local state of", api.KindHost},
 	"host-cordon":                {"changed the cordon of", api.KindHost},
 	"host-cordon on":             {text: "cordoned"},
 	"host-cordon off":            {text: "uncordoned"},

@@ -116,7 +116,7 @@ func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 		return nil, errs.New(errs.NotFound, "no host is called %.100q", p.Name)
 	}
 	p.Moves = first(20, p.Moves)
-	d := hostDetail{hosts[0], api.Unmanaged{Unknown: "the host does not answer"}}
+	d := hostDetail{HostRow: hosts[0], Unmanaged: api.Unmanaged{Unknown: "the host does not answer"}}
 	if d.State == "up" {
 		d.Unmanaged = recall(p.recent, "unmanaged/"+p.Name, 10*time.Second, func() api.Unmanaged {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*time.Second)
@@ -126,6 +126,15 @@ func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 				return api.Unmanaged{Unknown: err.Error()}
 			}
 			return append(all, d.Unmanaged)[0]
+		})
+		d.Local = recall(p.recent, "local/"+p.Name, 10*time.Second, func() *api.LocalSummary {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+			defer cancel()
+			summary, err := c.LocalSummary(ctx, p.Name)
+			if err != nil {
+				return nil
+			}
+			return &summary
 		})
 	}
 	p.Buttons = hostButtons(p, d.HostRow)
@@ -154,6 +163,7 @@ func hostButtons(p *page, h api.HostRow) []button {
 type hostDetail struct {
 	api.HostRow
 	Unmanaged api.Unmanaged
+	Local     *api.LocalSummary // nil if the host has not answered in time
 }
 
 func readUnmanaged(ctx context.Context, c api.Calls, p *page) (any, error) {

@@ -251,7 +251,7 @@ func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 		"operation/op-2":                   {"running Cancel", "stopping nginx-17"},
 		"drills":                           {"No probe checked its answers", "21 s 840 ms – node-2"},
 		"plan/drain-node-1":                {"shop set of"},
-		"host/node-1":                      {"Adopt", "nginx.service 80, 443"},
+		"host/node-1":                      {"Adopt", "nginx.service 80, 443", "Only here 3 items", "Decided to stay nothing"},
 		"migration/m-1":                    {"dump on node-2 71 ms", "release 37 ms"},
 		"points":                           {"3 h ago 9 min old"},
 		"logs/postgres-10":                 {"LOG checkpoint 199 complete"},

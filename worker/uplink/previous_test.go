@@ -18,7 +18,7 @@ func TestEachFieldThatACoordinatorOfThePreviousReleaseLacksIsKeptFromIt(t *testi
 		return v
 	}, "Spec.accepted", "Operator.logs", "RecoveryKeyRequest.apart",
 		// An operator's orders, which that coordinator refuses.
-		"PlanSpec.split", "PlanSpec.dry_run", "DrainRequest.split", "MaintenanceSpec.split", "ReturnRequest.split",
+		"PlanSpec.split", "PlanSpec.dry_run", "DrainRequest.split", "MaintenanceSpec.split", "ReturnRequest.split", "RemoveHostOptions.force",
 		// Only repeats what the coordinator has said of a service.
 		"RunRequest.rank")
 }

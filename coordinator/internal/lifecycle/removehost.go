@@ -12,6 +12,7 @@ import (
 )
 
 // RemoveHost removes a host. If it owns workloads, the caller must declare it permanently off, and they become lost.
+// Unless it is off or the caller forces that, it must not have the only copy of anything.
 func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
 	var out api.HostRemoval
 	if o.Off {
@@ -20,17 +21,25 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 		}
 	}
 	facts := l.fleet.Report(name).Facts
-	silent := l.fleet.Silent(name, time.Now())
 	last := l.lastPointsOn(name)
 	if len(last) > 0 && !o.Off {
 		return out, errs.New(errs.Conflict, "host %s has the last restore points of %s, which is lost or may be", name, base.Listed(last)).
 			WithNext("drover recover %s; drover list points %[1]s shows where they are", last[0])
 	}
-	err := l.node.Record(ctx, record.HostRemove{Name: name, Off: o.Off})
-	switch {
-	case errs.KindOf(err) == errs.Conflict && err != nil && silent && !o.Off:
-		return out, errs.New(errs.Conflict, "%w, and is not heard of", err).WithNext("%s", fleet.WayOut(name))
-	case err != nil:
+	if !o.Off && !o.Force {
+		select { // One at a time: each of two hosts could have the only other copy of what the other has.
+		case l.removingHost <- struct{}{}:
+			defer func() { <-l.removingHost }()
+		case <-ctx.Done():
+			return out, ctx.Err()
+		}
+		local, err := l.mayGo(ctx, name)
+		if err != nil {
+			return out, err
+		}
+		out.Local = &local
+	}
+	if err := l.node.Record(ctx, record.HostRemove{Name: name, Off: o.Off}); err != nil {
 		return out, err
 	}
 	if o.Off {
@@ -50,6 +59,26 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 	}
 	l.fleet.Forget(name)
 	return out, nil
+}
+
+// mayGo refuses a host that has workloads or the only copy of anything, and one that cannot tell.
+func (l *Lifecycle) mayGo(ctx context.Context, name string) (api.LocalSummary, error) {
+	if _, err := l.node.Host(name); err != nil {
+		return api.LocalSummary{}, err
+	}
+	var inUse error
+	l.node.Read(func(s *record.State) { inUse = s.RefuseHostInUse(name) })
+	silent := l.fleet.Silent(name, time.Now())
+	switch {
+	case inUse != nil && silent:
+		return api.LocalSummary{}, errs.New(errs.Conflict, "%w, and is not heard of", inUse).WithNext("%s", fleet.WayOut(name))
+	case inUse != nil:
+		return api.LocalSummary{}, inUse
+	case silent:
+		return api.LocalSummary{}, errs.New(errs.Conflict, "host %s is not heard of, and may have the only copy of something", name).
+			WithNext("%s", fleet.WayOut(name))
+	}
+	return l.RefuseOnlyCopies(ctx, name)
 }
 
 // mayBeOff is like fleet.IsOff, and also refuses while the outcome of a start order on the host is pending.

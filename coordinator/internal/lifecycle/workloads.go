@@ -24,6 +24,9 @@ import (
 
 // Lifecycle gives a leader's orders about single workloads.
 type Lifecycle struct {
+	// RefuseOnlyCopies returns an error if something would be lost with a host. Set it before the first call.
+	RefuseOnlyCopies func(ctx context.Context, host string) (api.LocalSummary, error)
+
 	node   *base.Node
 	fleet  *fleet.Fleet
 	status *status.Status
@@ -33,11 +36,13 @@ type Lifecycle struct {
 	stops      base.Claims   // see stopping
 	revising   base.Claims   // workloads whose hosts are being given newer settings
 	placements chan struct{} // see placing
+
+	removingHost chan struct{} // full while a host is checked and removed
 }
 
 // New returns the Lifecycle for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
-	l := &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1)}
+	l := &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1), removingHost: make(chan struct{}, 1)}
 	v.IsBusy = l.starts.Taken
 	return l
 }

@@ -32,6 +32,7 @@ func (v *Status) HostNow(h record.Host, now time.Time) api.Host {
 	if v.fleet.Silent(h.Name, now) {
 		state = "silent"
 	}
+	w.Facts.Undecided = nil // viewers read hosts, and may not learn the names of files
 	return api.Host{
 		Name: h.Name, Address: h.Address, Cordoned: h.Cordoned, Bandwidth: h.Bandwidth, Joined: h.Joined, State: state, LastSeen: w.At, Facts: w.Facts,
 		Labels: h.Labels, DrainsNext: v.waveOf(h.Name), Reasons: v.HostReasons(h, now),

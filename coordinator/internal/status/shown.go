@@ -11,6 +11,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/evidence"
+	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
@@ -49,11 +50,34 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 			WithCommand("upgrade drover on %s, or try a checkpoint and its restore there", h.Name))
 	}
 	out.Reasons = append(out.Reasons, reportedBy(h.Name, out.Facts.Problems)...)
+	out.Reasons = append(out.Reasons, v.whyUndecided(h.Name)...)
 	if v.OwnCopies != nil {
 		out.Reasons = append(out.Reasons, v.OwnCopies(h.Name)...)
 	}
 	out.Reasons = append(out.Reasons, members.CertificateReasons("worker", h.Name, out.Facts.CertificateUntil, now)...)
 	return out
+}
+
+// whyUndecided says that the restore points which a host takes lack some of its data. It names no file, since viewers read it.
+func (v *Status) whyUndecided(host string) []reason.Reason {
+	if len(v.fleet.LastFacts(host).Undecided) == 0 {
+		return nil
+	}
+	var protected []string
+	v.node.Read(func(s *record.State) {
+		for _, name := range s.Owned(host) {
+			if s.Workloads[name].Protection != nil {
+				protected = append(protected, name)
+			}
+		}
+	})
+	if len(protected) == 0 {
+		return nil
+	}
+	slices.Sort(protected)
+	why := reason.New(reason.DataUndecided, "host %s has data that is too large to come along unasked, so the restore points of %s lack it",
+		host, base.Listed(protected))
+	return []reason.Reason{why.WithCommand("drover list local %s names it; then drover decide %[1]s --take PATH, or --stay PATH", host)}
 }
 
 // WhyCopyLeft says that a host has a fenced copy of another host's workload. The copy gets a Since, which makes it a

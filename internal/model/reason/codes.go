@@ -47,6 +47,7 @@ const (
 	HostUnfit          = "host-unfit"
 	EngineUntested     = "engine-untested"
 	OwnCopy            = "own-copy"
+	DataUndecided      = "data-undecided"
 	RepairFailed       = "repair-failed"
 	KeeperTooOld       = "keeper-too-old"
 	VolumeMissing      = "volume-missing"
@@ -186,6 +187,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no service can move from or to it."},
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
 	{OwnCopy, "A host would start the unit of another host's service at boot, on data of its own."},
+	{DataUndecided, "A host with a protected service has data that no service claims and that is too large to come along unasked, so restore points lack it."},
 	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
 	{KeeperTooOld, "A service has a keeper from before 0.4.0, so it gets no live move, checkpoint or new restore point until it restarts."},
 	{VolumeMissing, "The directory with a service's data is not in its place, so the service must not start."},

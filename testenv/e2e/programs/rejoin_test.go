@@ -10,6 +10,7 @@ import (
 
 func TestARemovedHostJoinsAgainWhileItsWorkerRuns(t *testing.T) {
 	s := unitCluster(t)
+	s.Do(t, "decide", "beta", "--stay-all")
 	s.Do(t, "rm", "host/beta")
 	token := fixture.Decode[api.Token](t, s, "token", "new")
 	if said := on(t, s.Beta, drover+" join --token "+token.Token); !strings.Contains(said, "joined as worker beta") {

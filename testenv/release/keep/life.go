@@ -147,7 +147,10 @@ func (k *keeper) lostHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.sh(ctx, "until drover rm host/gamma; do sleep 1; done")
+	// A release that knows local state removes a silent host only with --off.
+	return k.sh(ctx, `
+		off=$(drover list --help | grep -qw local && echo --off || true)
+		until drover rm host/gamma $off; do sleep 1; done`)
 }
 
 func (k *keeper) plans(ctx context.Context) error {

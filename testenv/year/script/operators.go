@@ -42,6 +42,7 @@ var operators = []Event{
 
 	event(Procedure, "apply", 4, "definitions", "plan $W"),
 	event(Verb, "cordon", 4, "$H", "$H", "~$W ~~$W ~~~$W"),
+	event(Verb, "decide", 4, "$H {--stay|--take|--forget} /opt/archive"),
 	event(Verb, "drain", 8, "$H "+pace+" {|--detach|--split}", "$H {--at +1h|--start-within 2s --probation 300ms}"),
 	event(Verb, "rm group/pair", 4, ""),
 	event(Verb, "group set", 4, "pair --add job,$W {--apart host|--moving 1}"),
@@ -86,7 +87,7 @@ var operators = []Event{
 var ReadOnly = []string{
 	"completion", "config check", "config sample", "discover", "doctor", "explain", "health", "help", "logs", "metrics",
 	"notify", "points cp", "points ls", "prove", "show", "status", "top", "unknown", "version", "watch",
-	"list", "list drills", "list groups", "list hosts", "list maintenances", "list moves", "list networks", "list operations",
+	"list", "list drills", "list groups", "list hosts", "list local", "list maintenances", "list moves", "list networks", "list operations",
 	"list operators", "list plans", "list points", "list services",
 }
 

@@ -35,6 +35,14 @@ func (v HostRemoved) WriteText(w io.Writer) {
 	for _, name := range v.LastPoints {
 		fmt.Fprintf(w, "it may have had the newest restore point of %s; drover list points %[1]s shows the others\n", name)
 	}
+	switch {
+	case v.Local == nil:
+		fmt.Fprintln(w, "it was not asked, so it may have the only copy of something")
+	case v.Local.Left.Items > 0:
+		fmt.Fprintf(w, "other hosts have its local state, except for what was decided to stay: %s\n", amountOf(v.Local.Left))
+	default:
+		fmt.Fprintln(w, "other hosts have its local state")
+	}
 	fmt.Fprintln(w, "\nnothing was deleted there: keep what you need, then wipe its disks")
 	var rows [][]string
 	for _, d := range v.OldData {

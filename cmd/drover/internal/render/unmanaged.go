@@ -19,11 +19,14 @@ type UnmanagedRules api.UnmanagedRules
 type HostAndServices struct {
 	Host
 	Unmanaged api.Unmanaged `json:"unmanaged"`
+	// Local is nil if the host has not listed its local state in time.
+	Local *api.LocalSummary `json:"local,omitempty"`
 }
 
 // WriteText implements View.
 func (v HostAndServices) WriteText(w io.Writer) {
 	v.Host.WriteText(w)
+	writeLocalSummary(w, v.Name, v.Local)
 	switch u := v.Unmanaged; {
 	case u.Unknown != "":
 		Fact(w, "unmanaged", "not known: "+OneLine(u.Unknown))
