@@ -18,6 +18,7 @@
 //   - apparmor: AppArmor's parser, for the tests in virtual machines.
 //   - php, java: PHP, a JDK.
 //   - mariadb, rsync, jq: that program.
+//   - cronie: that daemon in place of Debian's cron.
 //   - zoo: Apache, FFmpeg, memcached, Prometheus, RabbitMQ.
 //   - watching: Chromium, Prometheus.
 //   - tools: tmux, aardvark-dns, SSSD with its proxy provider and NSS module.

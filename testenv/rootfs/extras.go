@@ -33,6 +33,7 @@ var extras = []extra{
 	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
 	{name: "mariadb", packages: []string{"mariadb-server"}},
 	{name: "rsync", packages: []string{"rsync"}},
+	{name: "cronie", packages: []string{"cronie"}}, // in place of cron
 	{name: "jq", packages: []string{"jq"}},
 	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
 	{name: "projects", packages: []string{"busybox-static", "git", "prometheus", "prometheus-node-exporter"}},            // for testenv/e2e/compose

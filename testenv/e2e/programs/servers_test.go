@@ -28,7 +28,7 @@ while True:
     with door.accept()[0] as c: c.send(visit(c.makefile().readline().strip()))
 END
 chmod +x /usr/local/bin/visits; echo 'unixsocket /run/redis/visits' >>/etc/redis/redis.conf
-printf '[Service]\nExecStart=/usr/local/bin/visits\n' >/etc/systemd/system/visits.service; systemctl daemon-reload; systemctl start redis-server
+printf '[Service]\nExecStart=/usr/local/bin/visits\n[Unit]\nAfter=redis-server.service\n' >/etc/systemd/system/visits.service; systemctl daemon-reload; systemctl start redis-server
 `
 
 func TestAClientWhoseServerIsElsewhereReachesNoOtherOne(t *testing.T) {
@@ -69,6 +69,14 @@ func TestAClientWhoseServerIsElsewhereReachesNoOtherOne(t *testing.T) {
 	visit(s.Beta, "tcp", refused)
 	on(t, s.Beta, noVisits)
 
+	t.Log("nor after a boot")
+	on(t, s.Beta, "systemctl -q enable redis-server; systemctl -q add-wants multi-user.target visits; sync")
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	s.AwaitUp(t, "beta")
+	visit(s.Beta, "unix", refused)
+	soon(t, s.Beta, noVisits)
+
 	t.Log("it goes on when its server has come")
 	on(t, s.Beta, "systemctl stop redis-server")
 	s.LeaveClients(t, "redis")
@@ -83,4 +91,11 @@ func TestAClientWhoseServerIsElsewhereReachesNoOtherOne(t *testing.T) {
 	visit(s.Beta, "tcp", refused)
 	s.Do(t, "update", "visits", "--accept", "server:127.0.0.1:6379")
 	visit(s.Beta, "tcp", ":1")
+
+	t.Log("a recovery knows its servers too")
+	s.Do(t, "protect", "visits", "--every", "1h", "--to", "alpha")
+	powerOff(t, s.Beta)
+	s.AwaitSilent(t, "beta")
+	s.Do(t, "recover", "visits", "--off", "beta", "--reason", "a test has switched it off")
+	on(t, s.Alpha, "grep /var/run/redis/visits /var/lib/drover/workloads/visits/servers.json")
 }

@@ -28,6 +28,7 @@ import (
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
 )
 
 const (
@@ -166,6 +167,7 @@ func (b *Book) change(f func()) {
 func (b *Book) updateLocked() error {
 	all := b.here.Store.All()
 	rules := connects.Rules{Clients: map[string]string{}}
+	var partedUnits []string
 	for _, r := range all {
 		c := b.clientLocked(r.Spec.Name)
 		if r.State == records.Gone || r.Spec.Traits().Transient {
@@ -183,9 +185,12 @@ func (b *Book) updateLocked() error {
 		}
 		for _, s := range b.barredLocked(r, all) {
 			rules.Barred = append(rules.Barred, connects.Attempt{Client: r.Spec.Name, At: s.At})
+			if unit := r.Service.UnitName(); unit != "" && isHere(r) {
+				partedUnits = append(partedUnits, unit)
+			}
 		}
 	}
-	err := b.setLocked(rules)
+	err := errors.Join(b.setLocked(rules), supervisor.StartAfterWorker(partedUnits))
 	if b.watch != nil {
 		b.recordLocked(b.watch.Take(), all)
 	}
