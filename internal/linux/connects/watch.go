@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
@@ -247,7 +248,7 @@ func fill[K comparable](m *ebpf.Map, has, want map[K]uint64) error {
 
 // Take returns the attempts since its last call.
 func (w *Watch) Take() []Seen {
-	all := append(w.earlier, w.take(w.attempts)...)
+	all := slices.Concat(w.earlier, w.take(w.attempts))
 	w.earlier = nil
 	return all
 }

@@ -233,13 +233,13 @@ func TestJobsOfCronieFollowAndAUsersOwnNeedADecision(t *testing.T) {
 	s := newClusterOf(t, cluster.Options{Systemd: true, With: []string{"cronie"}})
 	on(t, s.Beta, tillService+"test ! -e /usr/sbin/cron")
 	on(t, s.Alpha, tillService+`echo 20000 >/proc/sys/kernel/ns_last_pid; systemctl -q enable --now till
-echo '* * * * * hostname >>/var/lib/till/runs' | crontab -u till -; echo '0 0 1 1 * till true' >/etc/cron.d/till.yearly
+printf 'HOME=/\n* * * * * hostname >>/var/lib/till/runs\n' | crontab -u till -; echo '0 0 1 1 * till true' >/etc/cron.d/till.yearly
 useradd -m ann; mkdir -p /home/ann/.config/systemd/user; cd /home/ann/.config/systemd/user
 printf '[Service]\nExecStart=sleep inf\n[Install]\nWantedBy=default.target\n' >bot.service
 printf '[Service]\nExecStart=tar -cf %%h/till.tar /var/lib/till\n' >save.service
 printf '[Timer]\nOnCalendar=yearly\n[Install]\nWantedBy=timers.target\n' >save.timer
 chown -R ann: /home/ann; loginctl enable-linger ann`)
-	soon(t, s.Alpha, "systemctl --user -M ann@ -q enable --now bot save.timer")
+	soon(t, s.Alpha, "runuser -u ann -- env XDG_RUNTIME_DIR=/run/user/$(id -u ann) systemctl --user -q enable --now bot save.timer")
 	if found := s.Do(t, "discover"); !strings.Contains(found, "/bot.service") {
 		t.Errorf("a user's own service is not discovered:\n%s", found)
 	}

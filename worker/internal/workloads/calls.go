@@ -121,6 +121,7 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 
 // Continue calls [orders.Executor.Continue].
 func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	defer h.servers.Update() // its clients may reach it again
 	return h.orders.Continue(ctx, name, epoch)
 }
 

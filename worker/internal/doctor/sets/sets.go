@@ -109,11 +109,12 @@ func (set *search) noteServers(servers []workerapi.LocalServer) {
 func (set *search) addTies(all ties, name string, found []peers.Tie) {
 	for _, t := range found {
 		other := t.Owner
-		if t.Owner == name {
+		switch name {
+		case t.Owner:
 			other = t.User
-		} else if t.User == name {
+		case t.User:
 			set.uses(t.Owner)
-		} else {
+		default:
 			continue
 		}
 		switch {
