@@ -77,7 +77,7 @@ func (j Journal) save(ctx context.Context, c *Change) (saved bool, err error) {
 	case st == nil:
 		c.Had = false
 		return false, nil
-	case isDir(st):
+	case isDir(st), c.Do == Adjust:
 		c.Was, err = mirror.AttributesAt(unix.AT_FDCWD, j.Root+file, st)
 		return false, err
 	case j.savedAt(file) != "":
@@ -211,6 +211,14 @@ func (j Journal) Undo(ctx context.Context, aside string) error {
 func (j Journal) undo(ctx context.Context, c Change, modified int64, aside string) error {
 	host, file := place(j.Root), string(c.Path)
 	saved, now := j.savedAt(file), statOf(j.Root+file)
+	if c.Was != nil && c.Was.Mode&unix.S_IFMT != unix.S_IFDIR { // a package's file
+		if saved != "" { // a later pass has replaced it
+			if err := j.undo(ctx, Change{Path: c.Path, Had: true}, modified, aside); err != nil {
+				return err
+			}
+		}
+		return errs.Except(host.at(file, c.Was.DressAt), fs.ErrNotExist)
+	}
 	if now != nil && !isDir(now) && now.Mtim.Nano() != modified {
 		if before := statOf(string(saved) + file); saved == "" || before.Mtim != now.Mtim {
 			if err := j.keep(ctx, aside, file); err != nil {

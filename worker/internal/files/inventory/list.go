@@ -22,6 +22,7 @@ type listing struct {
 	own               tally
 	files             map[string]file
 	shipped, modified map[string]bool
+	adjusted          map[string]bool
 	version           uint64
 }
 
@@ -88,6 +89,9 @@ func (inv *Inventory) read(d *dir, rules *rules) (l listing, _ error) {
 		version := versionOf(name, &st, recent)
 		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 			put(&l.dirs, at, st)
+			if _, isPackages := rules.packages.At(at); isPackages && !isUsual(&st) && !IsShared(at) {
+				put(&l.adjusted, at, true)
+			}
 			l.version += version
 			continue
 		}
@@ -98,6 +102,8 @@ func (inv *Inventory) read(d *dir, rules *rules) (l listing, _ error) {
 			put(&l.shipped, at, true)
 		case isListed && !isShipped:
 			put(&l.modified, at, true)
+		case isListed:
+			l.noteAdjusted(inv.cfg.Root, at, f, &st)
 		}
 		if isShipped && !f.Conffile {
 			continue
@@ -163,7 +169,7 @@ func (inv *Inventory) takeLocked(d *dir, l listing, rules *rules) {
 		}
 		l.files[at] = f
 	}
-	d.version, d.own, d.files, d.shipped, d.modified = l.version, l.own, l.files, l.shipped, l.modified
+	d.version, d.own, d.files, d.shipped, d.modified, d.adjusted = l.version, l.own, l.files, l.shipped, l.modified, l.adjusted
 
 	for at, below := range d.dirs {
 		if st, has := l.dirs[at]; !has || below.id != (inode{st.Dev, st.Ino}) {

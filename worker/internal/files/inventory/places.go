@@ -68,7 +68,7 @@ var classes = []struct {
 		// Packages, and what is derived from them
 		"/etc/apt", "/etc/dpkg", "/etc/alternatives", "/etc/ld.so.cache", "/etc/nsswitch.conf", "/etc/pam.d/common-*", "/etc/shells",
 		"/etc/ca-certificates.conf*", "/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs/java", "/etc/mailcap", "/etc/locale.*",
-		"/etc/default/locale", "/etc/localtime", "/etc/timezone", "/etc/.updated", "/etc/.pwd.lock", "/etc/xml", "/etc/sgml",
+		"/etc/default/locale", "/etc/.updated", "/etc/.pwd.lock", "/etc/xml", "/etc/sgml",
 		"/etc/apparmor.d/local/README", "/etc/selinux", "/etc/yum*", "/etc/dnf", "/etc/pki/ca-trust/extracted",
 		"/usr/lib/locale", "/usr/lib/udev", "/usr/lib/sysimage", "/usr/lib/*/gconv", "/usr/lib/jvm/*/lib/server/*.jsa", "/usr/sbin/policy-rc.d",
 		"/usr/share/applications", "/usr/share/doc", "/usr/share/glib-2.0", "/usr/share/icons", "/usr/share/info", "/usr/share/man",
@@ -99,7 +99,7 @@ var classes = []struct {
 		"/etc/*.d/*", "/etc/default/*", "/etc/systemd/*", "/etc/systemd/*/*", "/usr/lib/systemd/*", "/usr/lib/systemd/system/*",
 		"/usr/local/lib/systemd/system/*", "/etc/sudoers", "/etc/sudoers.d/*", "/etc/doas.conf", "/etc/polkit-1", "/etc/environment",
 		"/etc/profile", "/etc/bash.bashrc", "/etc/sysctl.conf", "/etc/security/limits.*", "/etc/mailname", "/etc/docker", "/etc/containers/*",
-		"/usr/local/share/ca-certificates", "/etc/skel",
+		"/usr/local/share/ca-certificates", "/etc/skel", "/etc/localtime", "/etc/timezone",
 	)},
 	{Access, patterns("/etc/ssh", "/etc/security/*", "/etc/hosts.allow", "/etc/hosts.deny", "/etc/login.defs")},
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // An item up to these limits is summed by its content, because two hosts often have such files from the same source, with
-// different times. A larger one is summed by its names, sizes and times.
+// different times. A larger one is summed by its names, sizes, times and attributes.
 const (
 	mostReadNames = 256
 	mostReadBytes = 4 << 20
@@ -41,7 +41,7 @@ func (inv *Inventory) Sum(item Item) (string, Digests) {
 		return "", Digests{}
 	}
 	if item.Names > mostReadNames || item.Bytes > mostReadBytes {
-		return fmt.Sprintf("%016x", item.quickSum), nil
+		return fmt.Sprintf("%016x", item.quickSum+inv.extendedSum(item)), nil
 	}
 	at := string(item.Path)
 	inv.mu.Lock()

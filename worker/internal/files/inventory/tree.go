@@ -22,6 +22,10 @@ type dir struct {
 	// shipped are the paths of its other entries that count as a package's although dpkg does not list them, and modified
 	// those that dpkg lists and that are local.
 	shipped, modified map[string]bool
+	// adjusted are the entries of packages whose attributes somebody may have set: true for those that show it.
+	adjusted map[string]bool
+	// extended sums up its extended attributes and its files', as of the listing extendedOf.
+	extended, extendedOf uint64
 	// version differs after any change of its entries.
 	version uint64
 

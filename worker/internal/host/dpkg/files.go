@@ -129,6 +129,9 @@ func (all Files) IsShipped(path string, st *unix.Stat_t) bool {
 	return all.md5Of(path) == sum
 }
 
+// IsTouched reports whether the inode of one of the package's files has changed since it was unpacked.
+func (o *Owner) IsTouched(st *unix.Stat_t) bool { return st.Ctim.Nano() > o.list.Ctim.Nano() }
+
 // recordedSum returns the MD5 sum of one of the package's files, or "" for a link or a diverted file.
 func (o *Owner) recordedSum(path string) string {
 	text, _ := os.ReadFile(o.sums) // a package need not have one

@@ -39,13 +39,15 @@ type Arrival struct {
 	// sums has the history that each part has once it stays. One that is not merged whole has none.
 	sums map[inventory.Path][]string
 	kept []string
+	// adjustments are those that have not been made yet.
+	adjustments []inventory.Adjustment
 }
 
 func (c *Controller) copyOf(name string) string { return filepath.Join(c.dir(), "copies", name) }
 
 func (c *Controller) newArrival(t *target, o Outline) *Arrival {
 	return &Arrival{
-		c: c, name: t.spec.Name, target: t, parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
+		c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
 		merge: install.Merge{
 			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.OwnersFor(o.Names, install.ReadNames(c.root)),
 			Untouchable: t.untouchable, GrantsLogins: t.isReplacement,
@@ -124,7 +126,11 @@ func (c *Controller) receive(ctx context.Context, id migration.ID, inv workerapi
 			reply.Equal = append(reply.Equal, o.Path)
 		}
 	}
-	return reply, a.begin(r, outline)
+	names, err := t.missingNames(outline)
+	if err != nil {
+		return reply, err
+	}
+	return reply, cmp.Or(a.begin(r, outline), c.addNames(names))
 }
 
 // arrivalOf returns the arrival that this worker has begun for a workload, or nil.
@@ -166,7 +172,7 @@ func (a *Arrival) addNews(ctx context.Context, text string) error {
 
 // Install merges what the last pass has brought.
 func (a *Arrival) Install(ctx context.Context) error {
-	if len(a.fresh) == 0 && !slices.ContainsFunc(a.touched, a.paths.Covers) {
+	if len(a.fresh)+len(a.adjustments) == 0 && !slices.ContainsFunc(a.touched, a.paths.Covers) {
 		a.touched = nil
 		return nil
 	}
@@ -203,7 +209,8 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 			delete(a.sums, p)
 		}
 	}
-	a.kept = append(a.kept, plan.Kept...)
+	a.merge.PlanAdjustments(&plan, a.adjustments)
+	a.kept, a.adjustments = append(a.kept, plan.Kept...), nil
 	return plan, nil
 }
 

@@ -28,6 +28,8 @@ type claims struct {
 	// Start has its settings and its code, and Named any other path that those have.
 	Start []inventory.Path `json:"start,omitempty"`
 	Named []inventory.Path `json:"named,omitempty"`
+	// Programs are those of packages that it was seen to run.
+	Programs []inventory.Path `json:"programs,omitempty"`
 	// Volumes are its detected ones, and Bundled the start files that go with its jobs. Neither are offered.
 	Volumes []inventory.Path `json:"volumes,omitempty"`
 	Bundled []inventory.Path `json:"bundled,omitempty"`

@@ -19,6 +19,11 @@ type Outline struct {
 	Offers []Offer       `json:"offers,omitempty"`
 	Names  install.Names `json:"names,omitzero"`
 	Claims claims        `json:"claims,omitzero"`
+
+	Adjustments []inventory.Adjustment `json:"adjustments,omitempty"`
+	// HostNames are those of the hosts file. TakesNames says that an operator has asked for them.
+	HostNames  hostNames `json:"host_names,omitempty"`
+	TakesNames bool      `json:"takes_names,omitempty"`
 }
 
 // Offer is an item that could go along with a workload.
@@ -61,6 +66,11 @@ func ParseOutline(text []byte) (o Outline, err error) {
 	if err := json.Unmarshal(text, &o); err != nil {
 		return o, errs.New(errs.Invalid, "read the list of local files: %w", err)
 	}
+	for _, a := range o.Adjustments {
+		if err := validatePath(string(a.Path)); err != nil {
+			return o, err
+		}
+	}
 	return o, validate(o.Offers)
 }
 
@@ -68,8 +78,8 @@ func ParseOutline(text []byte) (o Outline, err error) {
 func validate(offers []Offer) error {
 	for i, o := range offers {
 		at := string(o.Path)
-		if !path.IsAbs(at) || path.Clean(at) != at || at == "/" {
-			return errs.New(errs.Invalid, "%.200q cannot be a local file", at)
+		if err := validatePath(at); err != nil {
+			return err
 		}
 		for _, inner := range append(o.Except[:len(o.Except):len(o.Except)], o.Removed...) {
 			if !mounts.Below(at, string(inner)) {
@@ -77,6 +87,13 @@ func validate(offers []Offer) error {
 			}
 		}
 		offers[i].Class = cmp.Or(inventory.ClassOf(at), o.Class)
+	}
+	return nil
+}
+
+func validatePath(at string) error {
+	if !path.IsAbs(at) || path.Clean(at) != at || at == "/" {
+		return errs.New(errs.Invalid, "%.200q cannot be a local file", at)
 	}
 	return nil
 }

@@ -79,7 +79,13 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 		c.mu.Unlock()
 		_ = c.Conclude(context.WithoutCancel(ctx)) // Check repeats it, and reports an error
 	}
-	a, err := c.unpack(ctx, r.Spec, members, stored, func(a *Arrival, o Outline) error { return a.begin(r, o) })
+	a, err := c.unpack(ctx, r.Spec, members, stored, func(a *Arrival, o Outline) error {
+		names, refusal := a.target.missingNames(o)
+		if refusal != nil {
+			notes = append(notes, refusal.Error())
+		}
+		return cmp.Or(a.begin(r, o), c.addNames(names))
+	})
 	if err == nil {
 		err = cmp.Or(a.Install(ctx), c.Sync())
 	}

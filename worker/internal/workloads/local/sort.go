@@ -43,6 +43,8 @@ type sorter struct {
 	own  claims
 	// readers are the users as whom it runs, or nil if that includes root.
 	readers []uint32
+	// ownsRoot says that it sees none of the host's files but its volumes.
+	ownsRoot bool
 
 	start, changed, used inventory.Paths // its own claims
 	decided              inventory.Paths
@@ -73,7 +75,7 @@ func (c *Controller) sorterFor(ctx context.Context, sub subject) (*sorter, error
 	if err != nil {
 		return nil, err
 	}
-	s := &sorter{c: c, name: sub.spec.Name, staying: map[string]bool{}}
+	s := &sorter{c: c, name: sub.spec.Name, ownsRoot: sub.spec.Traits().OwnRoot, staying: map[string]bool{}}
 	pids, all := proc.InCgroup(sub.cgroup), c.here.Store.All()
 	if sub.cgroup == "" {
 		pids = nil

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/model/workload"
@@ -24,6 +25,10 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 	}
 	generation := c.inventory.Generation()
 	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.ReadNames(c.root), Claims: s.own}
+	o.HostNames, o.TakesNames = s.hostNames(), s.decided.Has(hostsFile)
+	if !s.ownsRoot {
+		o.Adjustments = c.inventory.Adjustments(s.except)
+	}
 	s.describe(o.Offers)
 	o.Offers = append(o.Offers, s.gone()...)
 	return o, s, generation, nil
@@ -42,23 +47,27 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	if err != nil {
 		return nil, inventory.Paths{}, err
 	}
-	o.Names, o.Claims = install.Names{}, claims{} // only a move needs them
+	o.Names, o.Claims, o.Adjustments = install.Names{}, claims{}, nil // only a move needs them
 	inv.Local, err = json.Marshal(o)
 	return s.ties(inv.Host), o.Paths(), err
 }
 
 // noteOpen adds the files that a tree has open or mapped to its claims. It may have opened them before the watch began.
 func (c *Controller) noteOpen(name string, open []workerapi.File) {
-	var paths []inventory.Path
+	var paths, programs []inventory.Path
 	for _, f := range open {
-		if item := inventory.ItemOf(f.Path); item != "" && !inventory.IsPackageArea(f.Path) && inventory.ClassOf(item) != inventory.Identity {
+		switch item := inventory.ItemOf(f.Path); {
+		case item == "", inventory.ClassOf(item) == inventory.Identity:
+		case !inventory.IsPackageArea(f.Path):
 			paths = append(paths, placeOf(f.Path))
+		case strings.Contains(f.Path, "bin/") || strings.Contains(f.Path, "/libexec/"):
+			programs = append(programs, inventory.Path(f.Path))
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cl := c.claimsLocked(name)
-	cl.Opened = withPaths(cl.Opened, paths...)
+	cl.Opened, cl.Programs = withPaths(cl.Opened, paths...), withPaths(cl.Programs, programs...)
 }
 
 // ties puts the subject into one set with each workload that changes files which it uses, or uses files which it changes.

@@ -150,6 +150,14 @@ func (t *target) holding(o Offer) holding {
 	return h
 }
 
+// wanted returns the adjustments that this host makes. One with services of its own makes only those that the workload claims.
+func (t *target) wanted(o Outline) []inventory.Adjustment {
+	claimed := inventory.PathsOf(slices.Concat(o.Claims.Start, o.Claims.Changed, o.Claims.Programs)...)
+	return slices.DeleteFunc(slices.Clone(o.Adjustments), func(a inventory.Adjustment) bool {
+		return !t.isReplacement && !claimed.Covers(string(a.Path))
+	})
+}
+
 // exceptIn returns the paths in an offer that neither host counts.
 func (t *target) exceptIn(o Offer) inventory.Paths {
 	return inventory.PathsOf(slices.Concat(o.Except, t.untouchable.Below(string(o.Path)))...)
@@ -233,15 +241,16 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 		v, refusal := t.judge(o)
 		switch {
 		case refusal != nil:
-			found = append(found, workerapi.Finding{
-				Check: Check, Host: host, Verdict: workerapi.NoGo, Detail: refusal.Error(), Mend: errs.NextOf(refusal), InPoints: true,
-			})
+			found = append(found, refused(host, refusal))
 		case v.outcome == take && !o.IsGone:
 			taken, bytes = append(taken, o), bytes+o.Bytes
 		case v.outcome != equal:
 			continue
 		}
 		coming.add(o, v)
+	}
+	if _, refusal := t.missingNames(outline); refusal != nil {
+		found = append(found, refused(host, refusal))
 	}
 	if free, err := files.FreeAt(c.here.Store.Dir()); err == nil && bytes > free/2 { // a copy lies there until the move ends
 		found = append(found, workerapi.Finding{
@@ -254,6 +263,10 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 		found = append(found, workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.Go, Detail: describeTaken(taken, bytes)})
 	}
 	return append(found, checkSandbox(host, inv, coming)...), coming.has, nil
+}
+
+func refused(host string, why error) workerapi.Finding {
+	return workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.NoGo, Detail: why.Error(), Mend: errs.NextOf(why), InPoints: true}
 }
 
 // checkSandbox refuses a live move of a hardened unit whose sandbox needs files that are yet to come: it is made first.

@@ -1,0 +1,122 @@
+package local
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files/mirror"
+)
+
+// mayBind is the value of security.capability for cap_net_bind_service=ep.
+var mayBind = append([]byte{1, 0, 0, 2, 0, 4}, make([]byte, 14)...)
+
+// installNode makes a package whose files have a text.
+func (h *host) installNode(text string) {
+	h.write("/usr/bin/node", text, "/usr/share/node/page", text, "/var/lib/dpkg/status", "Package: node\nStatus: install ok installed\n")
+	h.must(os.Chmod(h.root+"/usr/bin/node", 0o755))
+	h.must(os.MkdirAll(h.root+"/var/lib/node", 0o755))
+	h.write("/var/lib/dpkg/info/node.list", "/usr\n/usr/bin\n/usr/bin/node\n/usr/share\n/usr/share/node\n/usr/share/node/page\n/var\n/var/lib\n/var/lib/node\n")
+	time.Sleep(20 * time.Millisecond) // the kernel's clock for files is coarse
+}
+
+func TestAttributesOfPackagesFilesMoveWithoutTheirContent(t *testing.T) {
+	old, fresh := twoHosts(t)
+	busy := newHost(t, "busy")
+	for h, version := range map[*host]string{old: "1", fresh: "2", busy: "2"} {
+		h.installNode(version)
+	}
+	old.must(unix.Setxattr(old.root+"/usr/bin/node", "security.capability", mayBind, 0))
+	old.must(os.Chown(old.root+"/usr/share/node/page", 33, 33))
+	old.must(os.Chown(old.root+"/var/lib/node", 33, 33))
+	old.run("web")
+	busy.run("db")
+	attributes := func(h *host) (all string) {
+		for _, at := range []string{"/usr/bin/node", "/usr/share/node/page", "/var/lib/node"} {
+			var st unix.Stat_t
+			h.must(unix.Lstat(h.root+at, &st))
+			a, err := mirror.AttributesAt(unix.AT_FDCWD, h.root+at, &st)
+			h.must(err)
+			all += fmt.Sprintln(a.Mode, a.UID, a.Extended)
+		}
+		return all
+	}
+
+	before := contentsOf(fresh.root)
+	m, err := old.begin("web", fresh)
+	old.must(err)
+	m.pass(mirror.Running)
+	m.rollBack()
+	if diff := cmp.Diff(before, contentsOf(fresh.root)); diff != "" {
+		t.Errorf("a rollback leaves:\n%s", diff)
+	}
+
+	old.moveTo("web", fresh)
+	fresh.has("/usr/bin/node", "2", "/usr/share/node/page", "2")
+	if got, want := attributes(fresh), attributes(old); got != want {
+		t.Errorf("the replacement has\n%swant\n%s", got, want)
+	}
+
+	own := attributes(busy)
+	fresh.noteOpen("web", []workerapi.File{{Path: "/usr/bin/node"}})
+	fresh.moveTo("web", busy)
+	first, rest, _ := strings.Cut(attributes(busy), "\n")
+	if !strings.Contains(first, "capability") || !strings.HasSuffix(own, rest) {
+		t.Errorf("a host with services of its own had\n%sand has\n%s", own, attributes(busy))
+	}
+}
+
+func TestANewAttributeInALargeItemComesAlong(t *testing.T) {
+	old, fresh := twoHosts(t)
+	old.write("/opt/chat/bin/chat", strings.Repeat("x", 5<<20))
+	old.run("web")
+	old.run("chat")
+	old.moveTo("web", fresh)
+	old.must(unix.Setxattr(old.root+"/opt/chat/bin/chat", "security.capability", mayBind, 0))
+	old.moveTo("chat", fresh)
+	if _, err := unix.Getxattr(fresh.root+"/opt/chat/bin/chat", "security.capability", nil); err != nil {
+		t.Errorf("the capability: %v", err)
+	}
+}
+
+func TestNamesInTheHostsFileMoveByEntry(t *testing.T) {
+	const sources = "127.0.0.1 localhost\n127.0.1.1 old.example.org old\n::1 ip6-loopback\n10.0.0.9 DB db.example.org # ours\r\n10.0.0.2 new\n"
+	for name, c := range map[string]struct {
+		has, gets, refusal string
+		isBusy             bool
+		decision           workerapi.LocalDecisions
+	}{
+		"a replacement":     {has: "127.0.1.1 new", gets: "\n10.0.0.9\tdb\n10.0.0.9\tdb.example.org\n"},
+		"equal entries":     {has: "10.0.0.9 db.example.org\n10.0.0.9 db\n", isBusy: true},
+		"another address":   {has: "10.0.0.8 db\n", refusal: "--stay /etc/hosts"},
+		"each its own":      {has: "10.0.0.8 db\n", decision: workerapi.LocalDecisions{Stay: []string{hostsFile}}},
+		"a busy host":       {isBusy: true, refusal: "--take /etc/hosts"},
+		"a busy host, told": {isBusy: true, has: "10.0.0.9 db\n", decision: workerapi.LocalDecisions{Take: []string{hostsFile}}, gets: "10.0.0.9\tdb.example.org\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, target := twoHosts(t)
+			old.write(hostsFile, sources)
+			target.write(hostsFile, c.has)
+			old.run("web")
+			old.must(old.Decide(t.Context(), c.decision))
+			if c.isBusy {
+				target.run("db")
+			}
+			m, err := old.begin("web", target)
+			if (err == nil) != (c.refusal == "") || !strings.Contains(errs.NextOf(err), c.refusal) {
+				t.Fatalf("the move is answered with %v; %s", err, errs.NextOf(err))
+			}
+			if err == nil {
+				m.commit()
+			}
+			target.has(hostsFile, c.has+c.gets)
+		})
+	}
+}
