@@ -184,8 +184,9 @@ func nameHost(p plan) error {
 	if err := os.WriteFile("/etc/hostname", []byte(p.Name+"\n"), 0o644); err != nil {
 		return err
 	}
-	// Victims ask this link where they are. The doctor would refuse one that it finds with /etc/hostname open.
-	err := os.Symlink(p.Name, "/etc/host-name")
+	// Victims ask this link where they are. The doctor would refuse one that it finds with /etc/hostname open, and a link in
+	// /etc would move along.
+	err := os.Symlink(p.Name, "/boot/host-name")
 	if err == nil { // the first boot
 		err = os.WriteFile("/etc/hosts", fmt.Appendf(nil, etcHosts, p.Name), 0o644)
 	}

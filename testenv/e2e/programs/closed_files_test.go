@@ -1,22 +1,16 @@
 package programs
 
 import (
-	"strings"
 	"testing"
 
 	"drover/testenv/internal/fixture"
 )
 
-func closedFilesMoveOrAreNamed(t *testing.T, s *fixture.Cluster) {
+func closedFilesMove(t *testing.T, s *fixture.Cluster) {
 	const script = `mkdir -p /opt/ticker; echo 'echo >>$DIR/ticks; echo >>/srv/tocks/tocks; while sleep 1000; do :; done' >/opt/ticker/run`
-	on(t, s.Beta, script)
 	pid := on(t, s.Alpha, script+"; mkdir /srv/ticker /srv/tocks; cd /; DIR=/srv/ticker setsid sh /opt/ticker/run </dev/null >/dev/null 2>&1 & echo $!")
 	soon(t, s.Alpha, "pgrep -P "+pid+" sleep")
 	s.Do(t, "adopt", "ticker", "--host", "alpha", "--pid", pid)
-	if said := fails(t, s, nil, "doctor", "ticker", "--to", "beta").Out; !strings.Contains(said, "volumes of ticker: /srv/ticker\n") || !strings.Contains(said, "--volume /srv/tocks") {
-		t.Errorf("the doctor does not take one directory and refuse to leave the other:\n%s", said)
-	}
-	s.Do(t, "update", "ticker", "--volume", "/srv/tocks")
 	s.Move(t, "ticker", "beta")
 	on(t, s.Beta, "test -s /srv/ticker/ticks && test -s /srv/tocks/tocks")
 	s.Do(t, "rm", "--force", "ticker")

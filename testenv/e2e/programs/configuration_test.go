@@ -17,32 +17,24 @@ n=0; trap 'n=$((n + 1)); echo $n >> /var/log/scribe.log' USR1
 sleep 100000 & while :; do wait; done
 `
 
-func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
+func TestConfigurationAndSingleFilesMoveAlong(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, `rm /etc/nginx/sites-enabled/default; echo 'server { listen 80; root /var/www/shop; return 200 shop; }' > /etc/nginx/sites-enabled/shop
 		mkdir /var/www/shop; echo page > /var/www/shop/index.html
 		echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl start nginx`)
 	on(t, s.Beta, `mkdir /etc/systemd/system/nginx.service.d; printf '[Service]\nNice=1\n' > /etc/systemd/system/nginx.service.d/nice.conf`)
-	const etc = "find /etc/nginx* -printf '%p:%m:%l\\n' | sort | cksum"
-	betas := on(t, s.Beta, etc)
 	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
-	finds(t, doctorRefuses(t, s, "web", "beta"), "GO start files", "sites-enabled/shop", "nice.conf")
-	s.Do(t, "update", "web", "--no-find-volumes")
 	report := doctorRefuses(t, s, "web", "beta")
-	finds(t, report, "NO-GO configuration", "nice.conf", "--accept differs:nginx.service")
-	finds(t, report, "NO-GO configuration", "sites-enabled/shop (only on alpha)", "drover update web --volume /etc/nginx")
-	s.Do(t, "update", "web", "--volume", "/etc/nginx", "--no-find-volumes=false")
-	report = doctorRefuses(t, s, "web", "beta")
-	finds(t, report, "NO-GO configuration", "drover update web --volume /var/www/shop`")
+	finds(t, report, "GO local files", "/etc/nginx", "/var/www/shop")
 	finds(t, report, "NO-GO clients", "drover update web --address")
-	s.Refuses(t, errs.Refused, []string{"/var/www/shop, which stays behind"}, "protect", "web")
-	s.Do(t, "update", "web", "--volume", "/var/www/shop", "--address", "10.77.0.61/24")
+	s.Do(t, "update", "web", "--address", "10.77.0.61/24")
 	s.Move(t, "web", "beta")
 	on(t, s.Beta, "grep page /var/www/shop/index.html; ip address | grep 10.77.0.61")
 	soon(t, s.Beta, "systemctl reload nginx")
-	on(t, s.Beta, "nginx -T 2>&1 | grep -q 'return 200 shop'")
+	on(t, s.Beta, "nginx -T 2>&1 | grep -q 'return 200 shop'; test ! -e /etc/nginx/sites-enabled/default -a $(systemctl show -P Nice nginx) = 0")
+	on(t, s.Beta, "sed -i 's/200 shop/200 sale/' /etc/nginx/sites-enabled/shop")
 	s.Move(t, "web", "alpha")
-	soon(t, s.Beta, fmt.Sprintf(`test "$(%s)" = '%s'`, etc, betas))
+	on(t, s.Alpha, "nginx -T 2>&1 | grep -q 'return 200 sale'")
 
 	t.Log("a service has single files")
 	for _, m := range s.Workers {
@@ -85,9 +77,7 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	newestPoint(t, s, "scribe")
 	s.Do(t, "stop", "scribe")
 	on(t, s.Alpha, "echo Nice=1 >> /etc/systemd/system/scribe.service; systemctl daemon-reload")
-	if a := s.Ask(t, "recover", "scribe"); a.Code != 0 || !strings.Contains(a.Complaint, "scribe.service would start with other settings here") {
-		t.Fatalf("the recovery says:\n%s%s", a.Out, a.Complaint)
-	}
+	s.Do(t, "recover", "scribe")
 	s.Do(t, "unprotect", "scribe")
 	writes(s.Alpha)
 

@@ -35,7 +35,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	// Others use it: on the source by a socket alone, on the target as their working directory.
 	s.Do(t, "run", "other", "--host", "alpha", "--", "nc", "-lU", dir+"/socket")
 	hosttest.Eventually(t, "it listens", func() bool { return strings.Contains(alpha("ls "+dir), "socket") })
-	refused("not sure of "+dir, "(nc)")
+	refused(dir+" cannot go with it", "(nc)")
 	s.Do(t, "rm", "--force", "other")
 	alpha("rm " + dir + "/socket")
 	s.Do(t, "run", "other", "--host", "beta", "--dir", dir, "--", "sleep", "100000")
@@ -43,10 +43,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	s.Do(t, "rm", "--force", "other")
 
 	// A part of it lies elsewhere.
-	alpha("mkdir /mnt/rest; ln -s /mnt/rest " + dir + "/rest")
-	failsAs(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "migrate", "diary", "--to", "beta")
-	failsAs(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "checkpoint", "diary", "--dir", "/root/part")
-	alpha("rm " + dir + "/rest")
+	alpha("mkdir /mnt/rest; echo rest > /mnt/rest/d; ln -s /mnt/rest " + dir + "/.rest")
 
 	// The tree would not see it on the target.
 	beta("mount --bind " + dir + " " + dir)
@@ -66,7 +63,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	// It is in checkpoints.
 	s.Move(t, "diary", "beta")
 	holds(beta, "closed open")
-	beta("test -e /run/diary/pid; echo later > " + dir + "/c")
+	beta("grep rest " + dir + "/.rest/d; test -e /run/diary/pid; echo later > " + dir + "/c")
 	s.Do(t, "checkpoint", "diary", "--dir", "/root/diary", "--final-state", "dead")
 	s.AwaitState(t, "diary", workload.Exited)
 	beta("echo spoilt > " + dir + "/b")

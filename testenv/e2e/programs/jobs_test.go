@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,8 +92,10 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	soon(t, s.Beta, "cd /var/backups/till; test $(grep -cx hall place) = $(wc -l <cron)") // a missed run is as cron's own
 	for _, job := range []string{"cron", "report"} {
 		read := "cat /var/backups/till/" + job + " 2>/dev/null || true"
-		minutes := strings.Fields(on(t, s.Alpha, read) + " " + on(t, s.Beta, read))
-		first, _ := strconv.ParseInt(strings.Fields(on(t, s.Beta, read))[0], 10, 64)
+		earlier := strings.Fields(on(t, s.Alpha, read)) // these have come along
+		soon(t, s.Beta, fmt.Sprintf("test $(%s | wc -l) -gt %d", "cat /var/backups/till/"+job, len(earlier)))
+		minutes := strings.Fields(on(t, s.Beta, read))
+		first, _ := strconv.ParseInt(minutes[len(earlier)], 10, 64)
 		if first > due.Unix()/60 || len(slices.Compact(slices.Clone(minutes))) != len(minutes) {
 			t.Errorf("%s was due in minute %d, and has run in %v", job, due.Unix()/60, minutes)
 		}
@@ -124,16 +127,10 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	on(t, s.Beta, "test $(systemctl show -P ActiveEnterTimestampMonotonic tick.timer) = 0")
 	s.Do(t, "unprotect", "till")
 
-	t.Log("what cannot come along refuses, and if accepted is a problem until it is settled")
-	const grow = "truncate -s 5M /opt/till/model; touch -d 2020-01-01 /opt/till/*"
-	on(t, s.Alpha, grow+"; echo V=4 >/etc/default/till")
-	finds(t, doctorRefuses(t, s, "till", "beta"), "NO-GO start files beta", "--volume /opt/till")
-	s.Do(t, "update", "till", "--accept", "differs:/opt/till")
+	t.Log("a large application comes along too")
+	on(t, s.Alpha, "truncate -s 5M /opt/till/model; echo V=4 >/etc/default/till")
 	s.Move(t, "till", "beta", "--mode", "cold")
-	on(t, s.Beta, "grep -az V=4 /proc/$(systemctl show -P MainPID till)/environ")
-	s.AwaitProblem(t, reason.StartFilesDiffer, "beta")
-	on(t, s.Beta, grow)
-	s.AwaitNoProblem(t, reason.StartFilesDiffer, "beta")
+	on(t, s.Beta, "test -s /opt/till/model; grep -az V=4 /proc/$(systemctl show -P MainPID till)/environ")
 
 	s.Do(t, "release", "till")
 	soon(t, s.Beta, "! grep -r drover-till /etc/cron* /etc/systemd/system /var/spool/cron")

@@ -124,7 +124,6 @@ func nginxMoves(t *testing.T, s *fixture.Cluster) {
 	put(t, s, "/srv/web/nginx.conf", nginxConf)
 	defer hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/srv/web")
 	s.Do(t, "run", "web", "--host", "alpha", "--address", "10.77.0.51/24", "--volume", "/srv/web:/srv/web", "--", "nginx", "-p", "/srv/web", "-c", "nginx.conf")
-	s.Do(t, "update", "web", "--accept", "stays:/var/www/html") // Debian's configuration names it
 	old := browse(t, s, "10.77.0.51:80")
 	worker := old.page(t)
 	thereAndBack(t, s, "web", func(t *testing.T, moves int) {

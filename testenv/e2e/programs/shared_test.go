@@ -29,7 +29,7 @@ func TestWorkloadsAreDefinedAndEntered(t *testing.T) {
 	inTurn(t, newCluster(t), []subtest{
 		{"definitions are applied and written back", definitionsAreApplied},
 		{"a read-only volume stays so", aReadOnlyVolumeStaysSo},
-		{"closed files move or are named", closedFilesMoveOrAreNamed},
+		{"closed files move", closedFilesMove},
 		{"an open exec disturbs neither points nor moves", openExecDisturbsNothing},
 	})
 }

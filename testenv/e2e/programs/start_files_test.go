@@ -7,8 +7,8 @@ import (
 	"drover/internal/errs"
 )
 
-// tallyService keeps its state beside its code, and has no file open for long. It runs as root, so nothing shows that
-// the directory needs a volume. At SIGTERM it saves as many bytes as /run/tally.size says.
+// tallyService keeps its state beside its code, and has no file open for long. At SIGTERM it saves as many bytes as
+// /run/tally.size says.
 const tallyService = `mkdir /opt/tally; echo 5 >/run/tally.size; cat >/opt/tally/app.py <<'END'
 import os, signal, sys
 here = os.path.dirname(__file__)
@@ -41,23 +41,9 @@ func TestWhatAServiceWritesBesideItsCodeMovesAlong(t *testing.T) {
 	s.Move(t, "tally", "alpha", "--mode", "cold")
 	on(t, s.Alpha, "grep -x xxxxx /opt/tally/saved; "+hasNoGap)
 
-	t.Log("what outgrows the start files rolls the move back, and moves as the advised volume")
-	const hasSavedMuch = "test $(stat -c %s /opt/tally/saved) = 5000000; systemctl is-active tally; "
 	on(t, s.Alpha, "echo 5000000 >/run/tally.size")
-	if a := s.Ask(t, "migrate", "tally", "--to", "beta", "--mode", "cold"); !strings.Contains(a.Complaint, "`drover update tally --volume /opt/tally`") {
-		t.Fatalf("the move advises no volume: %s", a)
-	}
-	on(t, s.Alpha, hasSavedMuch+hasNoGap)
-	soon(t, s.Alpha, "find /opt/tally/n -type f -newermt \"$(systemctl show -P ExecMainStartTimestamp tally) 2 seconds\" | grep -q .")
-	if a := s.Ask(t, "doctor", "tally", "--to", "beta"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally/n/", "--volume /opt/tally`") {
-		t.Fatalf("the doctor lets it go on with beta's old files: %s", a)
-	}
-	if a := s.Ask(t, "protect", "tally", "--every", "1h"); a.Code == 0 || !hasAll(a.String(), "--volume /opt/tally`") {
-		t.Errorf("it is protected by points that lack its files: %s", a)
-	}
-	s.Do(t, "update", "tally", "--volume", "/opt/tally")
 	s.Move(t, "tally", "beta", "--mode", "cold")
-	on(t, s.Beta, hasSavedMuch+hasNoGap)
+	on(t, s.Beta, "test $(stat -c %s /opt/tally/saved) = 5000000; systemctl is-active tally; "+hasNoGap)
 }
 
 func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {

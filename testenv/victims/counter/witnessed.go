@@ -20,7 +20,7 @@ func (w *witnessed) set(text string) (err error) {
 }
 
 // hostLink leads to the name of the host: it is the host's own wherever the tree is, its host name moves along with it.
-const hostLink = "/etc/host-name"
+const hostLink = "/boot/host-name"
 
 // beat tells the witness of the tree's nth beat, by a socket that is closed again: one that stayed open would be bound to an address of
 // the host that it was opened on. That a network loses it is no error.

@@ -34,7 +34,7 @@ type word struct {
 func main() {
 	name := flag.String("name", "", "its own")
 	listen := flag.String("listen", "", "UDP address at which it hears others")
-	host := flag.String("host", "/etc/host-name", "symbolic link to the host's name")
+	host := flag.String("host", "/boot/host-name", "symbolic link to the host's name")
 	pause := flag.Duration("pause", 500*time.Microsecond, "between two counts")
 	lasts := flag.Duration("for", 0, "how long to count; 0 is until a signal")
 	var to []*net.UDPAddr
