@@ -49,6 +49,11 @@ func in(op, path string, f func(dir int, name string) error) error {
 
 // Rename renames from to to, which must not exist.
 func Rename(from, to string) error {
+	if err := makeHolder(to); err != nil {
+		return err
+	}
+	defer dropHolder(to) // if the rename has failed
+	defer dropHolder(from)
 	changing()
 	target, err := spotOf(to)
 	if err != nil {
@@ -157,6 +162,7 @@ func rootOf(d *os.File) (*os.Root, error) {
 // RemoveAll removes path recursively, without entering other file systems. Mount points and their parents stay.
 func RemoveAll(path string) error {
 	changing()
+	defer dropHolder(path)
 	err := in("remove", path, RemoveIn)
 	return errs.Except(err, fs.ErrNotExist)
 }

@@ -24,7 +24,7 @@ type Link struct {
 func PlanLink(path, content, volume string) Link {
 	l := Link{Path: path, Content: content, Volume: volume}
 	if info, err := os.Lstat(path); err == nil && info.IsDir() {
-		l.SetAside = free(path + asideName)
+		l.SetAside = beside(path, asideName)
 	} else if err == nil { // hidden, as for a single file
 		l.SetAside = free(filepath.Join(filepath.Dir(path), asideName+"-"+filepath.Base(path)))
 	}

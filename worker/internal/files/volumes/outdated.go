@@ -58,7 +58,7 @@ func (v *Volume) PlanOutdated(table mounts.Table, pinned []string) ([]Outdated, 
 	if m, known := table.At(real); len(pins) > 0 || known && m.Mountpoint == real {
 		return planWithin(real, pins)
 	}
-	return []Outdated{{From: v.Host, Path: free(v.Host + outdatedName)}}, nil
+	return []Outdated{{From: v.Host, Path: beside(v.Host, outdatedName)}}, nil
 }
 
 // loginKeysIn returns the .ssh directories of a home, or of the homes in a directory.
@@ -153,7 +153,7 @@ func (o *Outdated) Obstacle() string {
 	if names, err := namesIn(o.From); err == nil && len(names) == 0 {
 		return ""
 	}
-	return free(o.From + asideName)
+	return beside(o.From, asideName)
 }
 
 // PutBack undoes MoveOut. An empty directory gives way, such as one that systemd or a package has made since.

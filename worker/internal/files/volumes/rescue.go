@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
 )
@@ -15,12 +16,12 @@ func (v *Volume) RescuePath() string {
 	case v.Within:
 		return free(filepath.Join(v.Host, asideName))
 	}
-	return free(v.Host + asideName)
+	return beside(v.Host, asideName)
 }
 
 // Rescue moves the files that have arrived into the new directory to, where PutBack does not remove them.
 func (v *Volume) Rescue(to string) error {
-	if err := mkdir(to); err != nil {
+	if err := cmp.Or(makeHolder(to), mkdir(to)); err != nil {
 		return err
 	}
 	return errors.Join(moveEntries(v.directory(), to, v.Has), syncDir(to), syncDir(filepath.Dir(to)))

@@ -79,7 +79,7 @@ func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	if mount {
 		return out, out.StayWithin()
 	}
-	out.SetAside = free(v.Host + asideName)
+	out.SetAside = beside(v.Host, asideName)
 	return out, nil
 }
 
