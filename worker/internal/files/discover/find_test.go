@@ -54,7 +54,7 @@ var findCases = []findCase{
 	{name: "a program's name alone takes nothing", files: "/var/lib/redis/dump /srv/job/", program: "redis-server", cwd: "/srv/job"},
 	{name: "its directory behind a link", files: "/srv/redis/dump /var/lib/redis>/srv/redis", program: "redis-server", cwd: "/srv/redis", taken: "/srv/redis"},
 	{name: "a socket alone takes nothing", files: clusters, program: "postgres", sockets: "/run/postgresql/s"},
-	{name: "no general directory is taken", files: "/srv/x /tmp/x /home/u/x /etc/a/x", writes: "/srv/x /tmp/x /home/u/x /etc/a/x"},
+	{name: "no general directory is taken, but the files in it", files: "/srv/x /tmp/x /home/u/x /etc/a/x", writes: "/srv/x /tmp/x /home/u/x /etc/a/x", taken: "/home/u/x /srv/x"},
 	{name: "a single log and a lock", files: "/var/log/x.1 /var/lib/x/ /run/lock/y", writes: "/var/log/x.1 /run/lock/y", taken: "/run/lock/y /var/log/x"},
 	{name: "the host's logs stay, and those of others", files: "/var/log/syslog /var/log/x", writes: "/var/log/syslog /var/log/x", busy: "/var/log/x"},
 	{name: "one file takes the whole directory", files: "/var/lib/mysql/db/t", program: "mariadbd", writes: "/var/lib/mysql/db/t", taken: "/var/lib/mysql"},

@@ -13,10 +13,6 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// singleFileDirs are system directories in which programs keep single files, such as logs and pid files, next to the
-// files of other programs.
-var singleFileDirs = []string{"/var/log", "/run", "/run/lock"}
-
 // hostsFiles are the names of logs and other files in system directories that describe the host, whoever writes them.
 var hostsFiles = []string{
 	"alternatives.log", "auth.log", "boot.log", "btmp", "cron.log", "daemon.log", "debug", "dpkg.log", "faillog", "kern.log",
@@ -29,13 +25,13 @@ func IsHosts(file string) bool {
 		strings.HasPrefix(file, JavaCounters) || slices.Contains(conventional, path.Dir(path.Dir(file))) && workload.ProgramDir(file) == ""
 }
 
-// addSingleFiles takes the single files that the tree writes in singleFileDirs, and its pid files there. A file that
-// other programs use too stays, and is compared with the target's version instead.
+// addSingleFiles takes the single files that the tree writes next to those of other programs, and its pid files in /run. A
+// file that other programs use too stays, and is compared with the target's version instead.
 func (s *search) addSingleFiles(ctx context.Context) error {
 	var all []Dir
 	note := func(file, why string) {
-		isSharedMemory := slices.Contains(singleFileDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
-		if isSharedMemory && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
+		standsAlone := isGeneral(path.Dir(file)) && workload.MayHoldData(file) && !IsHosts(file)
+		if standsAlone && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
 			all = append(all, Dir{file, why})
 		}
 	}
