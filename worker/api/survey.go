@@ -34,6 +34,8 @@ type Survey struct {
 	TreeEpochs map[string]migration.Epoch `json:"tree_epochs,omitempty"`
 	// Routes has the cluster's networks as the host knows them, their version, and the host's own end of the tunnel.
 	Routes routes.View `json:"routes,omitzero"`
+	// Decisions are those about its local state, as it was last told.
+	Decisions LocalDecisions `json:"decisions,omitzero"`
 }
 
 // Part is a host's part in a migration.

@@ -132,7 +132,7 @@ func unlessGone(at string, err error) error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 		return nil
 	}
-	return errs.New(errs.Failed, "list the host's files: %s: %w", at, err).WithNext("repair that, or let it stay with `drover decide`")
+	return errs.New(errs.Failed, "list the host's files: %s: %w", at, err).WithNext("repair that, or let it stay: `drover decide HOST --stay PATH`")
 }
 
 // versionOf returns a number that differs after any change of an entry. The content of a directory does not count.

@@ -48,7 +48,8 @@ var classes = []struct {
 }{
 	{Identity, patterns(
 		// The kernel, the boot and the disks
-		"/boot", "/dev", "/proc", "/run", "/sys", "/initrd.img*", "/vmlinuz*", "/swapfile", "/swap.img", "/.dockerenv", "/.autorelabel",
+		"/boot", "/dev", "/proc", "/run", "/sys", "/var/run", "/var/lock", "/bin", "/sbin", "/lib", "/lib32", "/lib64",
+		"/initrd.img*", "/vmlinuz*", "/swapfile", "/swap.img", "/.dockerenv", "/.autorelabel",
 		"/etc/crypttab", "/etc/fstab", "/etc/mtab", "/etc/lvm", "/etc/mdadm", "/etc/default/grub*", "/etc/grub.d", "/etc/kernel",
 		"/etc/initramfs-tools", "/etc/modprobe.d", "/etc/modules*", "/etc/udev", "/etc/console-setup", "/etc/default/keyboard",
 		"/etc/default/console-setup", "/etc/vconsole.conf", "/etc/adjtime", "/etc/iscsi", "/etc/nvme", "/etc/multipath*", "/etc/zfs",

@@ -210,7 +210,7 @@ func (c *Controller) NoteStart(name string, start, named, bundled []string) {
 }
 
 // Changed returns where a tree was seen to change files that still exist: their directories, or they themselves if they
-// are items.
+// are items. It leaves out those that a bind mount shows twice, because events do not say by which path the tree went.
 func (c *Controller) Changed(ctx context.Context, w workload.Status) ([]string, error) {
 	if c == nil {
 		return nil, nil
@@ -221,7 +221,8 @@ func (c *Controller) Changed(ctx context.Context, w workload.Status) ([]string, 
 	}
 	var paths []string
 	for _, p := range s.own.Changed {
-		if _, err := os.Lstat(c.root + string(p)); err == nil && !s.stays(string(p)) {
+		hasOnePath := len(inventory.Aliases(s.mounts, c.root+string(p))) == 1
+		if _, err := os.Lstat(c.root + string(p)); err == nil && hasOnePath && !s.stays(string(p)) {
 			paths = append(paths, string(p))
 		}
 	}

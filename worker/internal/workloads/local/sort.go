@@ -45,6 +45,7 @@ type sorter struct {
 	readers []uint32
 	// ownsRoot says that it sees none of the host's files but its volumes.
 	ownsRoot bool
+	mounts   mounts.Table
 
 	start, changed, used inventory.Paths // its own claims
 	decided              inventory.Paths
@@ -75,7 +76,7 @@ func (c *Controller) sorterFor(ctx context.Context, sub subject) (*sorter, error
 	if err != nil {
 		return nil, err
 	}
-	s := &sorter{c: c, name: sub.spec.Name, ownsRoot: sub.spec.Traits().OwnRoot, staying: map[string]bool{}}
+	s := &sorter{c: c, name: sub.spec.Name, ownsRoot: sub.spec.Traits().OwnRoot, mounts: table, staying: map[string]bool{}}
 	pids, all := proc.InCgroup(sub.cgroup), c.here.Store.All()
 	if sub.cgroup == "" {
 		pids = nil
@@ -114,7 +115,7 @@ func (c *Controller) sorterFor(ctx context.Context, sub subject) (*sorter, error
 	s.start, s.changed = inventory.PathsOf(s.own.Start...), inventory.PathsOf(s.own.Changed...)
 	s.used = inventory.PathsOf(slices.Concat(s.own.Start, s.own.Changed, s.own.Opened, s.own.Named)...)
 	s.addDecisions(decisions, sub.spec)
-	s.addVolumes(table, sub, all)
+	s.addVolumes(sub, all)
 	s.addOthers()
 	return s, nil
 }
@@ -162,7 +163,7 @@ func (s *sorter) addDecisions(d workerapi.LocalDecisions, spec workload.Spec) {
 func (s *sorter) stays(at string) bool { return s.staying[s.decided.Covering(at)] }
 
 // addVolumes leaves out the volumes of all workloads, by each of their paths.
-func (s *sorter) addVolumes(table mounts.Table, sub subject, all []records.Record) {
+func (s *sorter) addVolumes(sub subject, all []records.Record) {
 	dirs := slices.Clone(sub.besides)
 	add := func(spec workload.Spec) {
 		for _, v := range spec.Volumes {
@@ -182,7 +183,7 @@ func (s *sorter) addVolumes(table mounts.Table, sub subject, all []records.Recor
 		}
 	}
 	for _, dir := range dirs {
-		for _, alias := range inventory.Aliases(table, mounts.Resolve(dir)) {
+		for _, alias := range inventory.Aliases(s.mounts, mounts.Resolve(dir)) {
 			s.volumes.Add(strings.TrimPrefix(alias, s.c.root))
 		}
 	}

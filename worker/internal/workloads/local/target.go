@@ -167,26 +167,25 @@ func (t *target) exceptIn(o Offer) inventory.Paths {
 func (t *target) judge(o Offer) (verdict, error) {
 	h := t.holding(o)
 	v, at := decide(o, h, t.isReplacement), string(o.Path)
-	decision := func(how string) string {
-		return "`drover decide " + t.from + " --" + how + " " + workload.ShellWord(at) + "`"
-	}
+	toTake := fmt.Sprintf("`drover decide %s --take %s`", t.from, workload.ShellWord(at))
+	toStay := fmt.Sprintf("`drover decide %s --stay %s`", t.from, workload.ShellWord(at))
 	switch {
 	case v.outcome == undecided:
 		return v, errs.New(errs.Refused, "%s has %s in %d files, which is too much to come along unasked", at, megabytes(o.Bytes), o.Files).
-			WithNext("to take it, run %s; to leave it, %s", decision("take"), decision("stay"))
+			WithNext("to take it, run %s; to leave it, %s", toTake, toStay)
 	case v.outcome == conflict && h.isVolume && h.user != "":
 		return v, errs.New(errs.Refused, "%s uses %s, which is in a volume of %s here", t.spec.Name, at, h.user).
-			WithNext("choose another target; if it can do without, run %s", decision("stay"))
+			WithNext("choose another target; if it can do without, run %s", toStay)
 	case v.outcome == conflict && h.isVolume:
 		return v, errs.New(errs.Refused, "%s uses %s, and it is decided that this host keeps its own", t.spec.Name, at).
-			WithNext("choose another target; if this host's will do, run %s", decision("stay"))
+			WithNext("choose another target; if this host's will do, run %s", toStay)
 	case v.outcome == conflict:
 		whose := "this host has its own"
 		if h.user != "" {
 			whose = h.user + " uses this host's"
 		}
 		return v, errs.New(errs.Refused, "%s differs from that of %s, and %s", clashText(o, h), t.from, whose).
-			WithNext("to set this host's aside, run %s; to let each host keep its own, %s", decision("take"), decision("stay"))
+			WithNext("to set this host's aside, run %s; to let each host keep its own, %s", toTake, toStay)
 	case v.outcome == take && !o.IsGone:
 		return v, fstab.Check(t.c.root + at)
 	}
