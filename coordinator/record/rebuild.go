@@ -94,9 +94,12 @@ func (s *State) Rebuild(self string, how Rebuilt, found Findings) ([]string, err
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
-		if _, answers := surveys[name]; !answers {
+		if survey, answers := surveys[name]; !answers {
 			delete(s.Hosts, name)
 			r.note("host %s is removed", name)
+		} else if h := s.Hosts[name]; survey.Decisions.Sum() != "" {
+			h.Decisions = survey.Decisions
+			s.Hosts[name] = h
 		}
 	}
 	moves, err := r.openMoves(how.Off)

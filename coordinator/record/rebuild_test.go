@@ -110,6 +110,15 @@ func TestARebuildTrustsNoLeaseAndNoHeldOutput(t *testing.T) {
 	}
 }
 
+func TestARebuildTakesAHostsDecisionsFromThatHost(t *testing.T) {
+	b, survey := settled(t), surveyed(migration.Source, "running 1", false)
+	survey.Decisions.Stay = []string{"/root"}
+	_, err := b.Rebuild("c1", Rebuilt{}, Findings{Surveys: map[string]workerapi.Survey{"a": survey}})
+	if got := b.Hosts["a"].Decisions; err != nil || got.Sum() != survey.Decisions.Sum() {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
 func TestARebuildDoubtsTheFilesOfAnOwnerThatItHasNotFound(t *testing.T) {
 	for has, want := range map[string]bool{"": true, "lost 1": false, "running 1": false} {
 		b := settled(t).do(Format{To: 4})

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"slices"
 
 	workerapi "drover/worker/api"
 )
@@ -12,7 +13,11 @@ func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (worker
 		return workerapi.LocalState{}, errors.ErrUnsupported
 	}
 	items, err := s.local.Items(ctx, q)
-	return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
+	if err != nil || len(q.Paths) > 0 {
+		return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
+	}
+	unitsAndJobs, err := s.jobs.LocalUnitsAndJobs(ctx)
+	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs)}, err
 }
 
 func (s service) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {
