@@ -132,3 +132,18 @@ func TestAHostWithServicesOfItsOwnKeepsWhatIsItsOwn(t *testing.T) {
 		t.Errorf("the list lacks it:\n%s", said)
 	}
 }
+
+// Samba's daemons share their directories like this.
+func TestServicesThatWriteIntoTheSameDirectoriesMoveTogether(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, onlyUnit("pair@", "[Service]", "ExecStartPre=mkdir -p /var/log/pair /run/pair",
+		"ExecStart=sh -c 'exec 3>>/var/log/pair/%i 4>/run/pair/%i; echo %i | tee /dev/fd/4 >&3; exec sleep 1d'")+"systemctl start pair@a pair@b")
+	soon(t, s.Alpha, "test -s /var/log/pair/a -a -s /var/log/pair/b")
+	s.Do(t, "adopt", "--all", "--host", "alpha")
+	s.Do(t, "protect", "pair-a", "--every", "1h", "--to", "beta")
+	s.Do(t, "unprotect", "pair-a")
+	s.Move(t, "pair-a", "beta")
+	on(t, s.Beta, "test $(cat /var/log/pair/? /run/pair/? | tr -d '\n') = abab; systemctl is-active pair@b")
+	s.Move(t, "pair-a", "alpha", "--mode", "cold")
+	soon(t, s.Alpha, "test $(cat /var/log/pair/? | tr -d '\n') = aabb")
+}

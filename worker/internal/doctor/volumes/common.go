@@ -15,8 +15,9 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// sharersOf returns the other workloads with which a directory could move in a set; see volumes.Common.
-func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
+// sharersOf returns the other workloads with which a directory could move in a set; see volumes.Common. They have a
+// volume there, or will detect one because they write there. uses are those of the directory.
+func sharersOf(name, dir string, here []workload.Status, m mounts.Table, uses []use) (all []workload.Status) {
 	plain := func(dir string) bool { return mounts.Resolve(dir) == filepath.Clean(dir) && !volumes.IsFile(dir) }
 	for _, w := range here {
 		// A volume that overlaps dir prevents a joint move if it is :shared, is mounted inside dir, is a file or behind a
@@ -27,11 +28,23 @@ func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []
 			mountedIn := v.Inside != v.Host && mounts.Below(dir, filepath.Join("/", w.Spec.Rootfs, v.Inside))
 			return volumes.Meets(m, one, dir) && (v.Shared || mountedIn || !plain(v.Host) || !volumes.Nested(filepath.Clean(v.Host), filepath.Clean(dir)))
 		}
-		if w.Name != name && mayMove(w) && volumes.Meets(m, w.Spec, dir) && plain(dir) && !slices.ContainsFunc(w.Spec.Volumes, blocks) {
+		if w.Name == name || !mayMove(w) || !plain(dir) || slices.ContainsFunc(w.Spec.Volumes, blocks) {
+			continue
+		}
+		if volumes.Meets(m, w.Spec, dir) || detects(w, dir, uses) {
 			all = append(all, w)
 		}
 	}
 	return all
+}
+
+// detects reports whether a workload will detect a directory, or one in it, because it writes there.
+func detects(w workload.Status, dir string, uses []use) bool {
+	if len(uses) == 0 || !Discovers(w.Spec) || !workload.MayHoldData(dir) {
+		return false
+	}
+	foreign := base.Outside(w)
+	return slices.ContainsFunc(uses, func(u use) bool { return u.writes && !foreign(u.Pid) })
 }
 
 // mayMove reports whether a workload has a tree that is this host's.
@@ -78,7 +91,7 @@ func checkCommonVolumes(tree *base.Tree, all []volumeFacts, here []workload.Stat
 		return err
 	}
 	for i, v := range all {
-		sharers := sharersOf(tree.Spec.Name, v.dir, here, m)
+		sharers := sharersOf(tree.Spec.Name, v.dir, here, m, v.users)
 		var rest []workload.Status
 		rest, all[i].users = withoutSharers(sharers, here, v.users)
 		all[i].others = neighbours(tree.Spec.Name, v.dir, rest, m)

@@ -58,7 +58,7 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 		return err
 	}
 	for i, dir := range kept {
-		_, users[i] = withoutSharers(sharersOf(w.Name, dir, here, host), here, users[i])
+		_, users[i] = withoutSharers(sharersOf(w.Name, dir, here, host, users[i]), here, users[i])
 	}
 	f := &tree.Findings
 	checkKept(f, kept, users)
@@ -196,7 +196,7 @@ func obstacles(
 		users[i] = slices.DeleteFunc(users[i], func(u use) bool { return allow.readers && !u.writes })
 		rest := here
 		if allow.members {
-			rest, users[i] = withoutSharers(sharersOf(w.Name, dir, here, host), here, users[i])
+			rest, users[i] = withoutSharers(sharersOf(w.Name, dir, here, host, users[i]), here, users[i])
 		}
 		switch others, below := neighbours(w.Name, dir, rest, host), host.Under(dir); {
 		case len(users[i]) > 0:
