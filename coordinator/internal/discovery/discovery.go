@@ -38,7 +38,7 @@ func New(n *base.Node, f *fleet.Fleet, mv *moves.Moves) *Discovery { return &Dis
 func (d *Discovery) Rules() (rules api.UnmanagedRules) {
 	d.node.Read(func(s *record.State) {
 		rules = s.Unmanaged
-		rules.Builtin, rules.Kept = builtin, map[string][]string{}
+		rules.Builtin, rules.Kept = api.BuiltinServices(), map[string][]string{}
 		for name, h := range s.Hosts {
 			if len(h.Keep) > 0 {
 				rules.Kept[name] = h.Keep

@@ -123,9 +123,13 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take service %s", facts.Name, inv.Workload)
 	}
+	coming, err := d.expectAccounts(ctx, inv, &dst)
+	if err != nil {
+		return nil, err
+	}
 	found, err := d.checkTarget(ctx, inv, dst)
 	found = withoutDecisions(append(found, attached...), base.Differs, comes)
-	return workerapi.Decide(append(found, local...), inv.Spec), err
+	return workerapi.Decide(slices.Concat(found, local, coming), inv.Spec), err
 }
 
 // host returns this host's workloads and the facts about the host itself.

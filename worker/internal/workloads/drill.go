@@ -77,6 +77,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		own.here.DrillLinks = links.Lacking(m.Links, m.Spec)
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
+		own.here.DrillAccounts = attached.SavedAccounts(m.Attached)
 		ownNetwork := m.Spec.HasOwnNetwork()
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
 			m.Spec.Address, m.Spec.Gateway, ownNetwork = saved.Address(), "", true

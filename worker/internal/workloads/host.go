@@ -118,6 +118,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(h.local.Run)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "local", h.local.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "accounts", h.attached.WatchAccounts) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
 	}
@@ -146,6 +147,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.registry = registry.New(h.here)
 	if cfg.parent == nil {
 		h.attached = attached.New(h.here, h.registry.Boot)
+		h.attached.Unmanaged = h.Unmanaged
 	}
 	if cfg.Host != "" && cfg.parent == nil {
 		h.servers = servers.New(h.here, cfg.Host)

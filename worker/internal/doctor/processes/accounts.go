@@ -17,6 +17,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/files/access"
+	hostaccounts "drover/worker/internal/host/accounts"
 )
 
 // account is a line of /etc/passwd or /etc/group.
@@ -46,6 +47,17 @@ func parseAccounts(text string) (all accounts) {
 		}
 	}
 	return all
+}
+
+// ExpectAccounts has the checks go by the accounts that this host will have when those of the source have come along.
+func (dst *Target) ExpectAccounts(users, groups []hostaccounts.Number) {
+	dst.accounts = hostAccounts{}
+	for _, u := range users {
+		dst.accounts.users = append(dst.accounts.users, account{u.Name, u.ID})
+	}
+	for _, g := range groups {
+		dst.accounts.groups = append(dst.accounts.groups, account{g.Name, g.ID})
+	}
 }
 
 // names returns the names of those ids that have one.

@@ -56,6 +56,7 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set
 		for _, path := range append(mounted, "/dev/shm", "/etc/hosts") {
 			w.cover(path)
 		}
+		h.DrillAccounts.WriteInto(root)
 		h.DrillLocal(root)
 		h.DrillFiles.WriteInto(root) // before anything is mounted that is no overlay
 		for _, d := range private {

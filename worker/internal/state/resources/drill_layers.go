@@ -42,6 +42,7 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 		if err := CoverRoot(root, filepath.Join(dir, "root"), root); err != nil {
 			return errs.New(errs.Failed, "over its root: %w", err)
 		}
+		h.DrillAccounts.WriteInto(root)
 		h.DrillLocal(root)
 		h.DrillFiles.WriteInto(root)
 		if err := links.WriteInto(root, "/", h.DrillLinks); err != nil {

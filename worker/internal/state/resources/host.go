@@ -17,6 +17,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/host/accounts"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
@@ -57,6 +58,8 @@ type Host struct {
 	DrillFiles startfiles.Set
 	// DrillLocal puts the local files that it sees into a view of this host. It is set in every drill.
 	DrillLocal func(view string)
+	// DrillAccounts are the accounts that it sees besides this host's.
+	DrillAccounts accounts.Table
 	// DrillLinks are the links to volumes that a drill's copy sees in place of this host's files.
 	DrillLinks []workerapi.VolumeLink
 	// DrillPidTaken says that a drill's restore has failed because a pid was taken after its keeper had started.

@@ -29,6 +29,8 @@ type arrival struct {
 	Changes []startfiles.Change `json:"changes,omitempty"`
 	// Declined are the roots that differ and are not installed, and the missing needs.
 	Declined startfiles.Set `json:"declined,omitzero"`
+	// Accounts is set if the bundle has any.
+	Accounts *accountsArrival `json:"accounts,omitempty"`
 }
 
 // notInstalled is the obstacle to the drop-ins of a unit that this host lacks, and does not get.
@@ -119,11 +121,17 @@ func (c *Controller) installLocked(ctx context.Context, s *state, r records.Reco
 		ch.To.Content = nil
 		a.Changes = append(a.Changes, ch)
 	}
-	if len(a.Changes)+len(a.Jobs)+len(a.Declined.Roots)+len(a.Declined.Needs)+len(s.Jobs) == 0 && !s.hasDifferences() {
+	if err := c.expectAccounts(ctx, s.name, a, b); err != nil {
+		return err
+	}
+	if len(a.Changes)+len(a.Jobs)+len(a.Declined.Roots)+len(a.Declined.Needs)+len(s.Jobs) == 0 && !s.hasDifferences() && a.Accounts == nil {
 		return nil
 	}
 	s.Arrival = a
 	if err := c.saveLocked(s); err != nil {
+		return err
+	}
+	if err := c.tryAccounts(ctx, s.name, a, b); err != nil { // first, because files find their owners by name
 		return err
 	}
 	for _, ch := range changes {
@@ -188,6 +196,9 @@ func (a *arrival) notes() (notes []string) {
 	if len(a.Jobs) > 0 {
 		notes = append(notes, "its jobs run here now: "+some(jobs.Names(a.Jobs)))
 	}
+	if a.Accounts != nil {
+		notes = append(notes, a.Accounts.notes...)
+	}
 	return notes
 }
 
@@ -230,7 +241,7 @@ func (c *Controller) completeLocked(ctx context.Context, s *state) error {
 		}
 		replaced = append(replaced, startfiles.Change{From: own})
 	}
-	if err := cmp.Or(c.setAside(s, replaced), c.noteDifferencesLocked(s, a.Declined)); err != nil {
+	if err := cmp.Or(c.concludeAccounts(ctx, s, true), c.setAside(s, replaced), c.noteDifferencesLocked(s, a.Declined)); err != nil {
 		return err
 	}
 	for _, j := range s.Jobs { // from the workload's last stay here
@@ -276,7 +287,7 @@ func (c *Controller) undoLocked(ctx context.Context, s *state) error {
 			kept = slices.Insert(kept, 0, ch)
 		}
 	}
-	if err = cmp.Or(err, c.setAside(s, kept), reloadAfter(ctx, changes)); err != nil {
+	if err = cmp.Or(err, c.concludeAccounts(ctx, s, false), c.setAside(s, kept), reloadAfter(ctx, changes)); err != nil {
 		return err
 	}
 	s.Arrival = nil

@@ -1,4 +1,4 @@
-// Package attached makes a workload's start files and jobs follow it. They travel as a Bundle, from the source of a move
+// Package attached makes a workload's start files, jobs and accounts follow it. They travel as a Bundle, from the source of a move
 // to its target and in checkpoints.
 //
 // A bundle is installed before the workload runs, and undone if the workload does not stay. Jobs are on while the
@@ -23,7 +23,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/host/accounts"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/state/resources"
 )
@@ -39,9 +41,13 @@ type Bundle struct {
 	Jobs    []jobs.Job     `json:"jobs,omitempty"`
 	// Data is a sample of the data beside the workload's code. Only moves have it; see data.go.
 	Data startfiles.Set `json:"data,omitzero"`
+	// Accounts are those of its host, with the hashes of their passwords; see accounts.go.
+	Accounts accounts.Table `json:"accounts,omitzero"`
+
+	accountsRead accounts.Stamp
 }
 
-func (b Bundle) isEmpty() bool { return len(b.Files.Roots)+len(b.Jobs) == 0 }
+func (b Bundle) isEmpty() bool { return len(b.Files.Roots)+len(b.Jobs) == 0 && !b.needsAccounts() }
 
 // parseBundle reads and checks what another host has sent or stored.
 func parseBundle(text []byte) (b Bundle, err error) {
@@ -51,18 +57,23 @@ func parseBundle(text []byte) (b Bundle, err error) {
 	for _, j := range b.Jobs {
 		err = cmp.Or(err, j.Validate())
 	}
-	return b, cmp.Or(err, b.Files.Validate(), b.Data.Validate())
+	return b, cmp.Or(err, b.Files.Validate(), b.Data.Validate(), b.Accounts.Validate())
 }
 
 // Controller looks after the start files and jobs of a host's workloads. It takes no workload's lock. A nil Controller,
 // which a drill has, installs nothing.
 type Controller struct {
+	// Unmanaged lists the services of this host that are no workloads.
+	Unmanaged func(context.Context) ([]workerapi.Service, error)
+
 	here *resources.Host
 	log  *slog.Logger
 	boot string
 	// OnStartFiles is told the paths of a workload's settings and code, the others that those name, and the start files that
 	// its bundle carries. Only units and compose projects are carried then. It is set before any method is called.
 	OnStartFiles func(name string, start, named, carried []string)
+
+	accounts *accounts.Store
 
 	mu  sync.Mutex // guards all, and the files that its values describe
 	all map[string]*state
@@ -110,7 +121,9 @@ const stateFile = "attached.json"
 
 // New returns the Controller of a host. boot is the kernel's boot id.
 func New(here *resources.Host, boot string) *Controller {
-	return &Controller{here: here, log: here.Log, boot: boot, all: map[string]*state{}}
+	c := &Controller{here: here, log: here.Log, boot: boot, all: map[string]*state{}}
+	c.accounts = accounts.New("", here.Store.Dir(), c.settled)
+	return c
 }
 
 // Load reads the stored states. It is called before any other method.

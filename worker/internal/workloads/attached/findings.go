@@ -109,6 +109,10 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	if err := cmp.Or(c.tieByJobsLocked(ctx, &f, v, others), outlineUnit(ctx, inv, v, b)); err != nil {
 		return nil, nil, err
 	}
+	if err := c.addAccounts(ctx, &b, r); err != nil {
+		return nil, nil, err
+	}
+	b.Accounts = b.Accounts.Outline()
 	inv.Packages = packagesOf(r, v, *inv)
 	f.addData(v, b.Files, data, others)
 	f.addSharedVolumes(records.Record{Spec: inv.Spec, Pid: w.Pid}, others)

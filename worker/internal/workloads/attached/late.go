@@ -32,6 +32,10 @@ func (sb *sentBundle) Refresh(isCold bool) (changed bool, _ error) {
 	if sb.bundle.Project != "" { // containers write only to volumes, and the target has mounted their files by now
 		return false, nil
 	}
+	accountsChanged, err := sb.refreshAccounts()
+	if err != nil {
+		return false, err
+	}
 	was := sb.bundle.Files
 	now, paths := sb.host.ReadChanges(was, sb.bundle.Read)
 	for i, root := range now.Roots {
@@ -48,7 +52,7 @@ func (sb *sentBundle) Refresh(isCold bool) (changed bool, _ error) {
 		slices.Sort(paths)
 		sb.c.log.Info("start files are sent again in the pause", "workload", sb.spec.Name, "files", some(slices.Compact(paths)))
 	}
-	return len(paths) > 0, nil
+	return len(paths) > 0 || accountsChanged, nil
 }
 
 func (sb *sentBundle) Send(conn io.ReadWriter) error {

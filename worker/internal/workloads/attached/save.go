@@ -26,7 +26,8 @@ func (c *Controller) SaverOf(r records.Record) *Saver { return &Saver{c: c, r: r
 func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 	c, b := sv.c, sv.last
 	spec := sv.r.Spec.WithSettingsOf(c.here.Store.Get(sv.r.Spec.Name).Spec)
-	if time.Since(b.Read).Abs() < surveyEvery && spec.Equal(sv.r.Spec) && !c.files().MayHaveChanged(b.Files, b.Read, jobs.Places(b.Jobs)) {
+	isRecent := time.Since(b.Read).Abs() < surveyEvery
+	if isRecent && spec.Equal(sv.r.Spec) && !c.accountsHaveChanged(b) && !c.files().MayHaveChanged(b.Files, b.Read, jobs.Places(b.Jobs)) {
 		return sv.text, nil
 	}
 	if sv.r.Spec = spec; len(sv.r.Pids()) == 0 { // a search needs its processes
@@ -49,6 +50,9 @@ func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 		}
 		return failed
 	})
+	if err == nil {
+		err = c.addAccounts(ctx, &b, sv.r)
+	}
 	if err != nil {
 		return nil, err
 	}

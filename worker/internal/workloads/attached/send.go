@@ -45,6 +45,7 @@ func (c *Controller) Send(ctx context.Context, name string, id migration.ID, con
 			}
 			sent.noteLocked(s)
 			s.sentBy, s.HandedBack = id, false
+			err = c.addAccounts(ctx, &sent.bundle, r)
 		}
 		return err
 	})
