@@ -48,6 +48,10 @@ func (h operable) Needs(context.Context, string) (workerapi.Needs, error) {
 	return workerapi.Needs{}, nil
 }
 
+func (h operable) HostNeeds(context.Context) (workerapi.HostNeeds, error) {
+	return workerapi.HostNeeds{}, nil
+}
+
 func (h operable) Prepare(_ context.Context, _ workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
 	report, err := call(h.fakeWorker, "Prepare", func() (workerapi.PrepareReport, error) { return workerapi.PrepareReport{}, nil })
 	if err != nil {

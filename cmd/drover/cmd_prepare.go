@@ -14,9 +14,11 @@ import (
 
 var pagePrepare = page{
 	use: "prepare HOST [SERVICE...]", short: "install on a host what services need",
-	long: `Makes a host able to take the services of the other hosts, or the named ones and their sets. It lists the users, packages and files that are missing there, and adds them: users with the numbers that they have on the service's host, packages with apt, and copies of units and programs that belong to no package.
+	long: `Makes a host able to take the services of the other hosts, or the named ones and their sets. It lists what is missing there, and adds it: the users and groups of those hosts with their numbers and passwords, all packages that were installed there by hand with their sources, holds and timers, and copies of units and programs that belong to no package. No package is installed in an older version. An account whose number is in the way gets another, unless something runs with it.
 
-No unit is started or enabled, and a service's unit that the host would start at boot is disabled. No file is replaced. On a host without apt, the command only prints the list.
+People get their logins only on a host that has no services of its own. While the host stores restore points of those services, it follows later installations by itself.
+
+No service is started or enabled, and a service's unit that the host would start at boot is disabled. No file is replaced. On a host without apt, the command only prints the list.
 
 It is safe to repeat. After ctrl-C, an apt that has begun runs to its end.`,
 	example: `drover prepare beta --dry-run

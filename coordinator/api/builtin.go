@@ -7,7 +7,7 @@ import "strings"
 func BuiltinServices() []string { return strings.Fields(builtinServices) }
 
 const builtinServices = `
-	drover drover-* systemd-* dbus dbus-broker polkit user@* getty@* serial-getty@* console-getty container-getty@*
+	drover drover-* systemd-* dbus dbus-broker polkit user@* user-runtime-dir@* getty@* serial-getty@* console-getty container-getty@*
 	ssh ssh@* sshd sshd@* sshd-session dropbear mosh-server
 	cron crond cronie anacron atd unattended-upgrades packagekit fwupd snapd
 	rsyslog rsyslogd syslog-ng auditd

@@ -257,6 +257,12 @@ type Calls interface {
 	// Needs returns what one of the host's workloads needs of any host. It changes nothing.
 	//drover:call GET /v1/workloads/{name}/needs
 	Needs(ctx context.Context, name string) (Needs, error)
+	// HostNeeds returns all that the host has installed. It changes nothing.
+	//drover:call GET /v1/prepare/host
+	HostNeeds(ctx context.Context) (HostNeeds, error)
+	// Prepared says for what the host was prepared. It is cheap.
+	//drover:call GET /v1/prepare/state
+	Prepared(ctx context.Context) (Prepared, error)
 	// Prepare follows an order, and reports what is missing afterwards. An apt that it has started outlives the call.
 	//drover:call POST /v1/prepare
 	Prepare(ctx context.Context, order PrepareOrder, send func(PrepareReport) error) error

@@ -73,6 +73,8 @@ var table = call.Table[Calls]{
 	{Name: "ExamineAll", Method: Calls.ExamineAll, Pattern: "POST /v1/unmanaged/examine"},
 	{Name: "Stale", Method: Calls.Stale, Pattern: "POST /v1/stale"},
 	{Name: "Needs", Method: Calls.Needs, Pattern: "GET /v1/workloads/{name}/needs"},
+	{Name: "HostNeeds", Method: Calls.HostNeeds, Pattern: "GET /v1/prepare/host"},
+	{Name: "Prepared", Method: Calls.Prepared, Pattern: "GET /v1/prepare/state"},
 	{Name: "Prepare", Method: Calls.Prepare, Pattern: "POST /v1/prepare"},
 	{Name: "SendNeeded", Method: Calls.SendNeeded, Pattern: "POST /v1/prepare/send"},
 	{Name: "ReceiveNeeded", Method: Calls.ReceiveNeeded, Pattern: "POST /v1/prepare/receive"},
@@ -258,6 +260,12 @@ func (via proxy) Stale(ctx context.Context) (map[string][]string, error) {
 }
 func (via proxy) Needs(ctx context.Context, name string) (Needs, error) {
 	return call.Get[Needs](ctx, via.Proxy, "Needs", &name)
+}
+func (via proxy) HostNeeds(ctx context.Context) (HostNeeds, error) {
+	return call.Get[HostNeeds](ctx, via.Proxy, "HostNeeds")
+}
+func (via proxy) Prepared(ctx context.Context) (Prepared, error) {
+	return call.Get[Prepared](ctx, via.Proxy, "Prepared")
 }
 func (via proxy) Prepare(ctx context.Context, order PrepareOrder, send func(PrepareReport) error) error {
 	return call.Do(ctx, via.Proxy, "Prepare", &order, &send)

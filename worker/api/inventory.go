@@ -51,7 +51,7 @@ type Inventory struct {
 	Unit string `json:"unit,omitempty"`
 	// UnitOutline says what a target that lacks Unit, or has other files of it, needs to know.
 	UnitOutline UnitOutline `json:"unit_outline,omitzero"`
-	// Packages has the versions of the packages of its programs and its unit when it was started, by their names.
+	// Packages has the versions of the packages that it needs, as they were when it was started, by their names.
 	Packages map[string]string `json:"packages,omitempty"`
 	// Boots is true if the source starts Unit at boot. The target will then do the same.
 	Boots bool `json:"boots,omitempty"`

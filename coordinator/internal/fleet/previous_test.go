@@ -17,5 +17,5 @@ func TestEachFieldThatAHostOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 			return v
 		}
 		return v
-	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting")
+	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting", "Needs.versions", "PrepareOrder.hosts", "PrepareOrder.unattended")
 }

@@ -18,6 +18,7 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -43,6 +44,7 @@ type job struct {
 	*Preparer
 	target workerapi.Calls
 	needs  []workerapi.Needs
+	hosts  []workerapi.HostNeeds
 	state  api.Preparation
 	send   func(api.Preparation) error
 }
@@ -58,6 +60,9 @@ func (p *Preparer) Prepare(ctx context.Context, host string, req api.PrepareRequ
 		return err
 	}
 	if err := j.askOwners(ctx, chosen); err != nil {
+		return err
+	}
+	if err := j.askHosts(ctx); err != nil {
 		return err
 	}
 	if err := j.order(ctx, workerapi.PrepareOrder{}); err != nil {
@@ -133,6 +138,34 @@ func (j *job) askOwners(ctx context.Context, chosen []record.Workload) error {
 	return ctx.Err()
 }
 
+// askHosts collects all that the workloads' owners have installed.
+func (j *job) askHosts(ctx context.Context) error {
+	if j.node.Level() <= protocol.Previous {
+		for i := range j.needs {
+			j.needs[i].Versions = nil
+		}
+		j.note("until all hosts are upgraded, only the packages and users that the services are known to need are added")
+		return nil
+	}
+	for _, n := range j.needs {
+		isAsked := slices.ContainsFunc(j.hosts, func(h workerapi.HostNeeds) bool { return h.Host == n.Host })
+		if isAsked || !slices.Contains(j.state.Workloads, n.Workload) {
+			continue
+		}
+		owner, err := j.fleet.Awake(n.Host)
+		if err != nil {
+			return err
+		}
+		all, err := owner.HostNeeds(ctx)
+		if err != nil {
+			return errs.Wrap(err, "ask %s what it has installed", n.Host)
+		}
+		all.Host = n.Host
+		j.hosts = append(j.hosts, all)
+	}
+	return nil
+}
+
 func (j *job) note(notes ...string) {
 	for _, text := range notes {
 		if !slices.Contains(j.state.Notes, text) {
@@ -143,7 +176,7 @@ func (j *job) note(notes ...string) {
 
 // order gives the target an order, and notes what it lacks afterwards.
 func (j *job) order(ctx context.Context, o workerapi.PrepareOrder) error {
-	o.Needs = j.needs
+	o.Needs, o.Hosts = j.needs, j.hosts
 	err := j.target.Prepare(ctx, o, func(r workerapi.PrepareReport) error {
 		if r.Doing != "" {
 			return j.send(api.Preparation{Doing: j.state.Host + ": " + r.Doing})

@@ -93,7 +93,8 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	}
 
 	t.Log("points go only to a host that could run all members")
-	s.Refuses(t, errs.Refused, []string{"the user shop"}, "protect", "web", "--to", "gamma")
+	on(t, s.Member(t, "gamma"), "useradd -r -u 777 other")
+	s.Refuses(t, errs.Refused, []string{"user shop is 777", "where 777 is other"}, "protect", "web", "--to", "gamma")
 	s.Do(t, "protect", "side", "--alone", "--every", "1h", "--detach")
 	s.AwaitProblem(t, reason.SetUnprotected, "side")
 	s.Do(t, "protect", "shop", "--auto", "--lease", "30s")
@@ -123,7 +124,7 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	}
 
 	t.Log("the recovered set moves on, and leaves its common volume as the host had it")
-	on(t, s.Member(t, "gamma"), addUser)
+	on(t, s.Member(t, "gamma"), "userdel other")
 	s.Do(t, "migrate", "site", "--to", "gamma", "--policy", "must-move", "--downtime", "10s")
 	servesOn("gamma")
 	soon(t, s.Alpha, "! grep 1234 /var/www/html/orders/all")

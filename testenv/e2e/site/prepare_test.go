@@ -32,8 +32,11 @@ func TestABareHostIsPreparedForASite(t *testing.T) {
 
 	fixture.Sh(t, s.New.Host, "mkdir /opt/shop; echo mine >/opt/shop/README")
 	fixture.Sh(t, s.Old.Host, "echo theirs >/opt/shop/README")
-	s.typeIn(t, hosttest.Commands(t, "systemd.md", "A new host")[0])
+	s.typeIn(t, hosttest.Commands(t, "accounts-and-packages.md", "Preparing a host")[0])
 	s.startsNothing(t)
+	if got := fixture.Sh(t, s.New.Host, "stat -c '%G %a' /usr/local/bin/mailer"); got != "mailer 2755" {
+		t.Errorf("after its renumbering, the other group's program has %s", got)
+	}
 	const alike = "id postgres; id redis; id shop; locale -a; stat -c '%a %U %G' /etc/default/shop /etc/ssl/private; systemctl cat shop"
 	if got, want := fixture.Sh(t, s.New.Host, alike), fixture.Sh(t, s.Old.Host, alike); got != want {
 		t.Errorf("new has\n%s\nand old has\n%s", got, want)
@@ -56,8 +59,8 @@ func TestABareHostIsPreparedForASite(t *testing.T) {
 	if got := s.awaitAnswer(t, "second"); got != want {
 		t.Errorf("after the drain the site answers %+v, want %+v", got, want)
 	}
-	if found := fixture.Decode[api.Preparation](t, s.Cluster, "prepare", "old"); len(found.Missing) > 0 {
-		t.Errorf("the host that the site has left lacks %+v", found.Missing)
+	if found := fixture.Decode[api.Preparation](t, s.Cluster, "prepare", "old"); len(found.Missing) != 1 || found.Missing[0].Name != "mailer" {
+		t.Errorf("the host that the site has left lacks %+v, and not only the new one's own group", found.Missing)
 	}
 	s.AwaitNoProblem(t, reason.OwnCopy, "")
 	fixture.Check(t, s.Old.Kill(t.Context()))
@@ -90,14 +93,13 @@ func (s *site) refusesWithoutApt(t *testing.T) {
 	fixture.Sh(t, s.New.Host, "mv /root/apt-get /usr/bin")
 }
 
+// refusesATakenNumber leaves a group in the way, which drover renumbers once nothing runs with it.
 func (s *site) refusesATakenNumber(t *testing.T) {
 	gid := fixture.Sh(t, s.Old.Host, "getent group ssl-cert | cut -d: -f3")
-	fixture.Sh(t, s.New.Host, "groupadd -g "+gid+" mailer; install -g mailer -m 2755 /bin/true /usr/local/bin/mailer")
-	_, advice, _ := strings.Cut(s.refused(t, "ssl-cert").ByHand, "run: ")
+	fixture.Sh(t, s.New.Host, "groupadd -g "+gid+` mailer; install -g mailer -m 2755 /bin/true /usr/local/bin/mailer
+		systemd-run -qu mailer --service-type exec --gid mailer sleep 1d`)
+	advice := strings.Split(s.refused(t, "ssl-cert").ByHand, "`")[1]
 	hosttest.Shell(t, s.New.Host, advice)
-	if got := fixture.Sh(t, s.New.Host, "stat -c '%G %a' /usr/local/bin/mailer"); got != "mailer 2755" {
-		t.Errorf("after the advice, the other group's program has %s", got)
-	}
 }
 
 // interruptApt runs drover prepare, and causes a fault once apt has said something.

@@ -152,7 +152,7 @@ func (a *Agent) imagesDir() string { return filepath.Join(a.cfg.RunDir, "images"
 
 // wire joins the parts.
 func (a *Agent) wire() {
-	a.preparation = &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.workloads.Workloads, Log: a.log}
+	a.preparation = a.newPreparation()
 	a.pool = link.NewPool(a.cfg.Identity, a.dialing()...)
 	a.directory = uplink.NewDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)

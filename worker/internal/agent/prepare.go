@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"path/filepath"
 	"slices"
 
 	"drover/internal/errs"
@@ -14,7 +16,7 @@ import (
 
 func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error) {
 	here, err := s.Workloads(ctx)
-	if err != nil {
+	if err = cmp.Or(err, s.errNoAccounts()); err != nil {
 		return workerapi.Needs{}, err
 	}
 	i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name == name })
@@ -31,10 +33,48 @@ func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error
 	if err != nil {
 		return workerapi.Needs{}, err
 	}
-	return prepare.Find(ctx, inv, prepare.Volumes(here), besides)
+	table, err := s.preparation.Accounts.Export(ctx, "")
+	if err != nil {
+		return workerapi.Needs{}, err
+	}
+	return prepare.Find(ctx, inv, table, prepare.Volumes(here), besides)
+}
+
+// newPreparation returns what prepares this host.
+func (a *Agent) newPreparation() *prepare.Target {
+	t := &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.workloads.Workloads, Log: a.log}
+	if a.jobs != nil {
+		t.Accounts, t.OwnServices = a.jobs.Accounts(), a.jobs.OwnServices
+	}
+	return t
+}
+
+// errNoAccounts is the answer of an agent whose Config.Parts has the workloads.
+func (s service) errNoAccounts() error {
+	if s.preparation.Accounts == nil {
+		return errs.New(errs.Refused, "host %s has no accounts and packages of its own", s.cfg.Name)
+	}
+	return nil
+}
+
+func (s service) HostNeeds(ctx context.Context) (workerapi.HostNeeds, error) {
+	if err := s.errNoAccounts(); err != nil {
+		return workerapi.HostNeeds{}, err
+	}
+	return s.preparation.HostNeeds(ctx)
+}
+
+func (s service) Prepared(ctx context.Context) (workerapi.Prepared, error) {
+	if err := s.errNoAccounts(); err != nil {
+		return workerapi.Prepared{}, err
+	}
+	return s.preparation.Prepared(ctx)
 }
 
 func (s service) Prepare(ctx context.Context, order workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
+	if err := s.errNoAccounts(); err != nil {
+		return err
+	}
 	return s.preparation.Prepare(ctx, order, send)
 }
 

@@ -1,58 +1,45 @@
 package prepare
 
 import (
+	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
-	"strings"
 
 	workerapi "drover/worker/api"
-	containers "drover/worker/internal/container/managers"
+	"drover/worker/internal/host/accounts"
 )
 
-// accounts are the users and groups in a host's own files. Those of a directory service are the same on all hosts.
-type accounts struct{ users, groups []workerapi.Account }
-
-func readAccounts() accounts {
-	users, _ := os.ReadFile("/etc/passwd") // a host without the files has no names
-	groups, _ := os.ReadFile("/etc/group")
-	return parseAccounts(string(users), string(groups))
-}
-
-func parseAccounts(users, groups string) (all accounts) {
-	each := func(text string, fields int, add func(a workerapi.Account, f []string)) {
-		for line := range strings.SplitSeq(text, "\n") {
-			if f := strings.Split(line, ":"); len(f) == fields && line[0] != '#' {
-				if id, err := strconv.Atoi(f[2]); err == nil {
-					add(workerapi.Account{Name: f[0], ID: id}, f)
-				}
-			}
+// neededAccounts returns the accounts that a workload uses, by their names or numbers, with all groups of the users. Of the
+// users who only own files, it leaves out the supplementary groups.
+func neededAccounts(t accounts.Table, u Uses) (users, groups []workerapi.Account) {
+	isAmong := func(keys []string, name string, id int) bool {
+		return slices.Contains(keys, name) || slices.Contains(keys, strconv.Itoa(id))
+	}
+	groupKeys := slices.Clone(u.Groups)
+	for _, one := range t.Users {
+		isUsed := isAmong(u.Users, one.Name, one.ID)
+		if !isUsed && !isAmong(u.Owners, one.Name, one.ID) {
+			continue
+		}
+		a := workerapi.Account{Name: one.Name, ID: one.ID, GID: accounts.Nobody, Home: one.Profile.Home, Shell: one.Profile.Shell}
+		if i := slices.IndexFunc(t.Groups, func(g accounts.Group) bool { return g.Name == one.Profile.Group }); i >= 0 {
+			a.GID = t.Groups[i].ID
+		} else if one.Profile.Group == "root" {
+			a.GID = 0
+		}
+		if isUsed {
+			a.Groups = one.Profile.Groups
+		}
+		users = append(users, a)
+		groupKeys = slices.Concat(groupKeys, a.Groups, []string{one.Profile.Group})
+	}
+	for _, g := range t.Groups {
+		if isAmong(groupKeys, g.Name, g.ID) {
+			groups = append(groups, workerapi.Account{Name: g.Name, ID: g.ID})
 		}
 	}
-	memberships := map[string][]string{}
-	each(groups, 4, func(a workerapi.Account, f []string) {
-		all.groups = append(all.groups, a)
-		for member := range strings.SplitSeq(f[3], ",") {
-			memberships[member] = append(memberships[member], a.Name)
-		}
-	})
-	each(users, 7, func(a workerapi.Account, f []string) {
-		a.GID, _ = strconv.Atoi(f[3])
-		a.Home, a.Shell, a.Groups = f[5], f[6], memberships[a.Name]
-		all.users = append(all.users, a)
-	})
-	return all
-}
-
-// findAccount returns the first account with a name or a number.
-func findAccount(all []workerapi.Account, key string) (workerapi.Account, bool) {
-	for _, a := range all {
-		if a.Name == key || strconv.Itoa(a.ID) == key {
-			return a, true
-		}
-	}
-	return workerapi.Account{}, false
+	return users, groups
 }
 
 func idsOf(all []workerapi.Account) (ids []int) {
@@ -62,103 +49,121 @@ func idsOf(all []workerapi.Account) (ids []int) {
 	return ids
 }
 
-// needed returns the accounts with those names or numbers, and all groups of the users. It leaves root out.
-func (all accounts) needed(userKeys, groupKeys []string) (users, groups []workerapi.Account) {
-	pick := func(from []workerapi.Account, keys []string) (found []workerapi.Account) {
-		for _, key := range slices.Sorted(slices.Values(keys)) {
-			if a, has := findAccount(from, key); has && a.ID != 0 && !slices.Contains(idsOf(found), a.ID) {
-				found = append(found, a)
-			}
-		}
-		return found
-	}
-	users = pick(all.users, userKeys)
-	for _, u := range users {
-		groupKeys = slices.Concat(groupKeys, u.Groups, []string{strconv.Itoa(u.GID)})
-	}
-	return users, pick(all.groups, groupKeys)
-}
-
-// addAccounts plans the groups, users and memberships that a host lacks.
-func (p *plan) addAccounts(here accounts, needs []workerapi.Needs) {
-	renumber := renumbering{containers: containers.DataIn("")}
-	groups := numbering{kind: workerapi.MissingGroup, here: here.groups, from: map[string]string{}, taken: idsOf(here.groups), renumber: renumber}
-	users := numbering{kind: workerapi.MissingUser, here: here.users, from: map[string]string{}, taken: idsOf(here.users), renumber: renumber}
-	for _, n := range needs {
-		groups.taken, users.taken = append(groups.taken, idsOf(n.Groups)...), append(users.taken, idsOf(n.Users)...)
-	}
+// tableOf returns the accounts that needs name. A host of protocol.Previous tells no more.
+func tableOf(needs []workerapi.Needs) (t accounts.Table) {
 	for _, n := range needs {
 		for _, g := range n.Groups {
-			if m, lacks := groups.check(g, n.Host); lacks {
-				p.add(n, m, "groupadd", "--system", "--gid", strconv.Itoa(g.ID), "--", g.Name)
+			if !accounts.IsIdentity(g.Name, g.ID) {
+				t.Groups = append(t.Groups, accounts.Group{Name: g.Name, ID: g.ID})
 			}
 		}
 		for _, u := range n.Users {
-			if m, lacks := users.check(u, n.Host); lacks {
-				p.add(n, m, "useradd", "--system", "--uid", strconv.Itoa(u.ID), "--gid", strconv.Itoa(u.GID), "--no-create-home",
-					"--home-dir", u.Home, "--shell", u.Shell, "--", u.Name)
+			profile := accounts.Profile{Home: u.Home, Shell: u.Shell, Group: strconv.Itoa(u.GID), Groups: slices.Sorted(slices.Values(u.Groups))}
+			if !accounts.IsIdentity(u.Name, u.ID) {
+				t.Users = append(t.Users, accounts.User{Name: u.Name, ID: u.ID, Profile: profile, Password: accounts.Password{Hash: "!"}})
 			}
-			has, _ := findAccount(here.users, u.Name)
-			for _, group := range u.Groups {
-				if !slices.Contains(has.Groups, group) {
-					m := workerapi.Missing{Kind: workerapi.MissingMembership, Name: u.Name + " in " + group}
-					p.add(n, m, "usermod", "--append", "--groups", group, "--", u.Name)
-				}
+		}
+	}
+	return t
+}
+
+// offer returns the accounts of a source.
+func (s source) offer() accounts.Offer {
+	o := accounts.Offer{Table: s.table, IsShared: s.isShared}
+	for _, n := range s.needs {
+		for _, u := range n.Users {
+			if len(u.Groups) > 0 {
+				o.Used = append(o.Used, u.Name)
+			}
+		}
+	}
+	return o
+}
+
+// addAccounts plans the numbers that have to change here, and the accounts that come.
+func (t *Target) addAccounts(ctx context.Context, p *plan, sources []source, o owners) error {
+	users, groups, err := t.Accounts.Numbers(ctx)
+	if err != nil {
+		return err
+	}
+	p.addRenumbering(workerapi.MissingGroup, groups, sources, o.obstacle)
+	p.addRenumbering(workerapi.MissingUser, users, sources, o.obstacle)
+	var offers []accounts.Offer
+	for _, s := range sources {
+		offers = append(offers, s.offer())
+	}
+	results, err := t.Accounts.Preview(ctx, offers...)
+	for i, r := range results {
+		p.addMerge(sources[i], r)
+	}
+	return err
+}
+
+func (p *plan) addMerge(s source, r accounts.Result) {
+	add := func(kind workerapi.MissingKind, name, format string, args ...any) {
+		p.addOther(workerapi.Missing{Kind: kind, Name: name, Detail: fmt.Sprintf(format, args...)})
+	}
+	ids := map[string]int{}
+	for _, g := range s.table.Groups {
+		ids[g.Name] = g.ID
+	}
+	for _, g := range r.AddedGroups {
+		add(workerapi.MissingGroup, g.Name, "%d on %s", ids[g.Name], s.Host)
+	}
+	for _, u := range s.table.Users {
+		ids[u.Name] = u.ID
+	}
+	for _, u := range r.AddedUsers {
+		if slices.Contains(r.Guests, u.Name) {
+			add(workerapi.MissingUser, u.Name, "%d on %s; gets no login here", ids[u.Name], s.Host)
+		} else {
+			add(workerapi.MissingUser, u.Name, "%d on %s", ids[u.Name], s.Host)
+		}
+	}
+	for _, name := range r.Changed {
+		add(workerapi.MissingUser, name, "has another password or other settings on %s", s.Host)
+	}
+	for _, name := range r.Removed {
+		add(workerapi.MissingUser, name, "was deleted on %s, and goes here too", s.Host)
+	}
+	for _, name := range r.WithoutRanges {
+		p.notes = append(p.notes, fmt.Sprintf("%s does not get the subordinate IDs of %s, which are another's here: see /etc/subuid", name, s.Host))
+	}
+	for _, n := range s.needs {
+		for _, u := range n.Users {
+			isHere := slices.ContainsFunc(r.Users, func(here accounts.Number) bool { return here.Name == u.Name })
+			if !isHere && !accounts.IsIdentity(u.Name, u.ID) {
+				p.add(n, workerapi.Missing{
+					Kind: workerapi.MissingUser, Name: u.Name, Detail: "was deleted here", ByHand: fmt.Sprintf("if it is wanted, run: useradd -u %d %s", u.ID, u.Name),
+				})
 			}
 		}
 	}
 }
 
-// numbering checks the numbers of either users or groups.
-type numbering struct {
-	kind   workerapi.MissingKind
-	here   []workerapi.Account
-	wanted []workerapi.Account // those that were checked
-	from   map[string]string   // the hosts that have those, by name
-	taken  []int               // numbers that no advice may propose
-
-	renumber renumbering
-}
-
-// check reports whether the host lacks an account of the host owner, and what is in its way.
-func (n *numbering) check(a workerapi.Account, owner string) (m workerapi.Missing, lacks bool) {
-	m = workerapi.Missing{Kind: n.kind, Name: a.Name, Detail: fmt.Sprintf("%d on %s", a.ID, owner)}
-	for _, other := range n.wanted {
-		if (other.Name == a.Name) != (other.ID == a.ID) {
-			m.Detail += fmt.Sprintf(", but %s is %d on %s", other.Name, other.ID, n.from[other.Name])
-			m.ByHand, m.Blocks = "no host can agree with both: renumber one of them there, or name only the services of one", true
-			return m, true
+// mergeAccounts changes the numbers first, so that the accounts that come find theirs free.
+func (t *Target) mergeAccounts(ctx context.Context, j *job, p *plan) error {
+	for _, moves := range [][]move{p.makingRoom, p.arriving} {
+		if len(moves) == 0 {
+			continue
+		}
+		j.history.Renumbering = moves
+		if err := j.history.save(t.Dir); err != nil {
+			return err
+		}
+		if err := t.finishRenumbering(ctx, j); err != nil {
+			return err
 		}
 	}
-	n.wanted, n.from[a.Name] = append(n.wanted, a), owner
-	named, hasName := findAccount(n.here, a.Name)
-	if hasName && named.ID == a.ID {
-		return m, false
+	for _, s := range j.sources {
+		r, err := t.Accounts.Merge(ctx, s.offer())
+		if err != nil {
+			return err
+		}
+		if len(r.AddedUsers)+len(r.AddedGroups)+len(r.Changed)+len(r.Removed) > 0 {
+			j.say("merged the users and groups of %s", s.Host)
+			t.Log.Info("merged the accounts of another host", "from", s.Host, "added", r.AddedUsers, "changed", r.Changed, "removed", r.Removed)
+		}
 	}
-	var commands []string
-	if holder, taken := findAccount(n.here, strconv.Itoa(a.ID)); taken {
-		m.Detail += fmt.Sprintf("; here that is %s", holder.Name)
-		commands = append(commands, n.renumber.commands(n.kind, holder, n.free(a.ID)))
-	}
-	if hasName {
-		m.Detail += fmt.Sprintf("; here it has %d", named.ID)
-		commands = append(commands, n.renumber.commands(n.kind, named, a.ID))
-	}
-	if m.Blocks = len(commands) > 0; m.Blocks {
-		m.ByHand = n.renumber.advice(commands)
-	}
-	return m, true
-}
-
-// free returns an unused number, of a system account if like is one. Packages count up from 100 and down from 999.
-func (n *numbering) free(like int) int {
-	id := 500
-	if like >= 1000 {
-		id = 2000
-	}
-	for slices.Contains(n.taken, id) {
-		id++
-	}
-	n.taken = append(n.taken, id)
-	return id
+	return nil
 }

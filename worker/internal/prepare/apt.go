@@ -76,38 +76,106 @@ type apt struct {
 
 func (a apt) log() string { return filepath.Join(a.dir, "apt.log") }
 
-// install installs the packages that apt can get, and returns the others.
-func (a apt) install(ctx context.Context, names []string) (unavailable []string, err error) {
-	a.say("apt-get update")
-	if _, err := run(ctx, "apt-get", "-q", "update"); err != nil { // one broken source need not matter
-		a.say("%v", err)
+// unfinished is the file $0 of installScript.
+func (a apt) unfinished() string { return filepath.Join(a.dir, "unfinished") }
+
+func (a apt) wasInterrupted() bool { return exists(a.unfinished()) }
+
+// finish completes an installation that was interrupted.
+func (a apt) finish(ctx context.Context) error {
+	if !a.wasInterrupted() {
+		return nil
 	}
-	policy, err := run(ctx, append([]string{"apt-cache", "policy"}, names...)...)
+	return a.install(ctx, nil)
+}
+
+// update reads apt's sources. Unlike an installation, it would fail at once if another apt does so, as after a boot.
+func (a apt) update(ctx context.Context) error {
+	const listsLock, patience = "/var/lib/apt/lists/lock", 5 * time.Minute
+	for deadline := time.Now().Add(patience); ; {
+		a.say("apt-get update")
+		_, err := run(ctx, "apt-get", "-q", "update")
+		if err == nil || !isLocked(listsLock) {
+			if err != nil { // one broken source need not matter
+				a.say("%v", err)
+			}
+			return ctx.Err()
+		}
+		a.say("waiting for another apt, which holds %s", listsLock)
+		for isLocked(listsLock) {
+			if time.Now().After(deadline) {
+				return errs.New(errs.Timeout, "another apt has held %s for %s", listsLock, patience).WithNext("repeat the command when that has ended")
+			}
+			if !wait.Sleep(ctx, 200*time.Millisecond) {
+				return ctx.Err()
+			}
+		}
+	}
+}
+
+func isLocked(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
+
+// choose returns the arguments for install. It notes in unavailable what to do about each of the other wishes.
+func (a apt) choose(ctx context.Context, wishes []wish, unavailable map[string]string) ([]string, error) {
+	if err := a.update(ctx); err != nil {
+		return nil, err
+	}
+	command := []string{"apt-cache", "policy"}
+	for _, w := range wishes {
+		command = append(command, w.Name)
+	}
+	policy, err := run(ctx, command...)
 	if err != nil {
 		return nil, err
 	}
-	if names, unavailable = splitByCandidate(policy, names); len(names) == 0 {
-		return unavailable, nil
-	}
-	a.say("apt-get install %s", strings.Join(names, " "))
-	cmd, err := a.start(names)
-	if err != nil {
-		return nil, errs.Wrap(err, "start apt")
-	}
-	return unavailable, a.follow(ctx, cmd)
-}
-
-// splitByCandidate sorts packages by the output of apt-cache policy.
-func splitByCandidate(policy string, names []string) (available, unavailable []string) {
-	lines := strings.Split(policy+"\n\n", "\n")
-	for _, name := range names {
-		if i := slices.Index(lines, name+":"); i >= 0 && !strings.Contains(lines[i+2], "(none)") {
-			available = append(available, name)
+	offers := parsePolicy(policy)
+	var arguments []string
+	for _, w := range wishes {
+		if argument, advice := offers[w.Name].choose(w); advice != "" {
+			unavailable[w.Name] = advice
 		} else {
-			unavailable = append(unavailable, name)
+			arguments = append(arguments, argument)
 		}
 	}
-	return available, unavailable
+	return installable(ctx, nil, arguments, unavailable), ctx.Err()
+}
+
+// installable returns good with those of the arguments that apt can install beside it, without removing anything. The
+// earlier ones win a conflict.
+func installable(ctx context.Context, good, arguments []string, unavailable map[string]string) []string {
+	if len(arguments) == 0 || ctx.Err() != nil {
+		return good
+	}
+	all := slices.Concat(good, arguments)
+	_, err := run(ctx, append([]string{"apt-get", "-qq", "--simulate", "--no-install-recommends", "--no-remove", "install"}, all...)...)
+	switch {
+	case err == nil:
+		return all
+	case len(arguments) == 1:
+		name, _, _ := strings.Cut(arguments[0], "=")
+		unavailable[name] = "it conflicts with a package here, or lacks one: `apt-get --simulate install " + arguments[0] + "` says which"
+		return good
+	}
+	half := len(arguments) / 2
+	return installable(ctx, installable(ctx, good, arguments[:half], unavailable), arguments[half:], unavailable)
+}
+
+// install runs apt-get install.
+func (a apt) install(ctx context.Context, arguments []string) error {
+	a.say("%s", strings.Join(append([]string{"apt-get", "install"}, arguments...), " "))
+	cmd, err := a.start(arguments)
+	if err != nil {
+		return errs.Wrap(err, "start apt")
+	}
+	return a.follow(ctx, cmd)
 }
 
 // start starts apt in a session of its own, so that it outlives the call and the worker.
@@ -133,7 +201,7 @@ func (a apt) start(names []string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	defer log.Close()
-	cmd := exec.Command("/bin/sh", append([]string{"-c", installScript, filepath.Join(a.dir, "unfinished")}, names...)...)
+	cmd := exec.Command("/bin/sh", append([]string{"-c", installScript, a.unfinished()}, names...)...)
 	cmd.Env = []string{
 		"PATH=" + bin + ":" + systemPath, "HOME=/root", "DEBIAN_FRONTEND=noninteractive", "UCF_FORCE_CONFFOLD=1", "NEEDRESTART_SUSPEND=1",
 		"SYSTEMD_OFFLINE=1", // for scripts that call systemctl by its path

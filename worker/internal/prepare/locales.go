@@ -27,11 +27,8 @@ func listedLocales() (all []string) {
 	return all
 }
 
-// addLocales adds all of the host's locales if the workload uses any. Each database of PostgreSQL may have another.
+// addLocales adds all of the host's locales. Each database of PostgreSQL may have another.
 func (f *finder) addLocales() {
-	if !f.usesLocales {
-		return
-	}
 	if f.Locales = listedLocales(); len(f.Locales) > 0 {
 		f.add(localeGen, anywhere)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/accounts"
+	"drover/worker/internal/host/dpkg"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/supervisor"
 )
@@ -25,8 +28,10 @@ type Uses struct {
 	Files []string
 	// Units are services, with all that their files name.
 	Units []string
-	// Users and Groups are names or numbers.
-	Users, Groups []string
+	// Packages are needed whatever the files say.
+	Packages []workerapi.NeededPackage
+	// Users and Groups are names or numbers. Owners are further users, who only own files.
+	Users, Groups, Owners []string
 	// Daemons are units that each host must run, such as cron.service. They are started where they are installed anew.
 	Daemons []string
 }
@@ -41,13 +46,13 @@ type Command struct {
 
 // Find returns a workload's needs. inv has only the host and the spec if the workload does not run. volumes are those of
 // all workloads of this host. uses is what it needs besides what its tree and its unit show.
-func Find(ctx context.Context, inv workerapi.Inventory, volumes []string, uses Uses) (workerapi.Needs, error) {
+func Find(ctx context.Context, inv workerapi.Inventory, here accounts.Table, volumes []string, uses Uses) (workerapi.Needs, error) {
 	spec := inv.Spec
 	f := finder{
 		Needs:    workerapi.Needs{Workload: spec.Name, Host: inv.Host, Unit: supervisor.Systemd(cmp.Or(inv.Unit, spec.Find.Unit)).Name},
-		database: readDatabase(dpkgDir), data: slices.Concat(volumes, inv.FoundDirs()), packages: map[string]string{},
+		database: dpkg.Read(""), data: slices.Concat(volumes, inv.FoundDirs()), packages: map[string]string{},
 	}
-	f.owners = f.database.owners()
+	f.owners = f.database.Files()
 	if manager, _ := spec.Container(); manager != "" {
 		f.addManager(manager)
 	}
@@ -64,7 +69,7 @@ func Find(ctx context.Context, inv workerapi.Inventory, volumes []string, uses U
 	if err := uses.addUnits(ctx); err != nil {
 		return workerapi.Needs{}, err
 	}
-	f.Users, f.Groups = readAccounts().needed(uses.Users, uses.Groups)
+	f.Users, f.Groups = neededAccounts(here, uses)
 	f.Daemons = append(f.Daemons, uses.Daemons...)
 	for _, c := range uses.Commands {
 		f.addCommand(c)
@@ -73,9 +78,33 @@ func Find(ctx context.Context, inv workerapi.Inventory, volumes []string, uses U
 		f.add(file, anywhere)
 	}
 	f.addLocales()
-	f.Packages = append(f.database.topmost(f.packages), f.Packages...)
+	f.Packages = slices.Concat(topmost(f.database, f.packages), uses.Packages, f.Packages)
+	f.Versions = maps.Clone(inv.Packages)
+	isWaived := func(name string) bool { return slices.Contains(spec.Accepted, "package:"+name) }
+	f.Packages = slices.DeleteFunc(f.Packages, func(p workerapi.NeededPackage) bool { return isWaived(p.Name) })
+	maps.DeleteFunc(f.Versions, func(name, _ string) bool { return isWaived(name) })
 	f.describeFiles()
 	return f.Needs, ctx.Err()
+}
+
+// addManager adds a container manager. A host that has its command, from whichever package, needs none of the owner's.
+func (f *finder) addManager(name string) {
+	command := findProgram(name, "/usr/bin:"+systemPath)
+	if command == name {
+		return
+	}
+	f.Packages = append(f.Packages, workerapi.NeededPackage{Name: f.ownerOf(command), For: command})
+	if name == workload.Docker {
+		f.Daemons = append(f.Daemons, "docker.service")
+	}
+}
+
+// ownerOf returns the package of a path, or "".
+func (f *finder) ownerOf(path string) string {
+	if file, has := f.owners.At(path); has {
+		return file.Package
+	}
+	return ""
 }
 
 // addSpec adds the command that drover starts, and its user.
@@ -117,6 +146,8 @@ func (u *Uses) addTree(inv workerapi.Inventory) (written []string) {
 	for _, name := range inv.Accounts.Groups {
 		u.Groups = append(u.Groups, name)
 	}
+	u.Owners = slices.AppendSeq(u.Owners, maps.Values(inv.Access.Owners.Users))
+	u.Groups = slices.AppendSeq(u.Groups, maps.Values(inv.Access.Owners.Groups))
 	for _, file := range inv.Files {
 		if file.Append {
 			written = append(written, file.Path)

@@ -16,20 +16,20 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/discover"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/dpkg"
 	"drover/worker/internal/host/mounts"
 )
 
 // finder sorts the paths that a workload uses into packages and files to copy.
 type finder struct {
 	workerapi.Needs
-	database database
-	owners   map[string]string // packages, by their files
-	data     []string          // volumes and written files, which are never copied
+	database dpkg.Database
+	owners   dpkg.Files
+	data     []string // volumes and written files, which are never copied
 
-	packages    map[string]string // a file of each package that is needed
-	programs    []string          // those that were added
-	appDirs     []string          // working directories that hold a program
-	usesLocales bool
+	packages map[string]string // a file of each package that is needed
+	programs []string          // those that were added
+	appDirs  []string          // working directories that hold a program
 }
 
 // reach says where a file that belongs to no package is copied from.
@@ -108,13 +108,13 @@ func (f *finder) addCommand(c Command) {
 	}
 }
 
-// addProgram adds a program with its modules, and the interpreter of a script that belongs to no package.
+// addProgram adds a program, and the interpreter of a script that belongs to no package.
 func (f *finder) addProgram(path string) {
 	if path = f.add(path, anywhere); path == "" || slices.Contains(f.programs, path) {
 		return
 	}
 	f.programs = append(f.programs, path)
-	if f.addModules(filepath.Base(path)); f.owners[path] != "" {
+	if f.ownerOf(path) != "" {
 		return
 	}
 	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -146,7 +146,7 @@ func (f *finder) add(path string, r reach) string {
 			at = next
 			continue
 		}
-		if !below(to, "/etc/alternatives") && merged(next+"/") == next+"/" { // else a package's script or the system has made it
+		if !below(to, "/etc/alternatives") && dpkg.Merged(next+"/") == next+"/" { // else a package's script or the system has made it
 			f.addResolved(next, r)
 		}
 		if links, rest = links+1, append(strings.Split(to, "/"), rest...); filepath.IsAbs(to) {
@@ -164,18 +164,17 @@ func (f *finder) addResolved(path string, r reach) {
 		return
 	}
 	application := f.applicationOf(path)
-	switch name := f.owners[path]; {
-	case path == localeArchive:
-		f.usesLocales = true
+	switch name := f.ownerOf(path); {
+	case path == localeArchive: // each host generates its own
 	case info.IsDir() && (r != inApplication || name != ""): // an open directory has data, and many packages share one
 	case name != "":
 		if f.packages[name] == "" || below(f.packages[name], "/etc") {
 			f.packages[name] = path
 		}
 	case below(path, f.data...) || !mayCopy(path) || isRemote(filepath.Dir(path)) || isRemote(path):
-	case len(f.owners) == 0 && below(path, "/usr") && !below(path, "/usr/local"):
+	case f.owners.IsEmpty() && below(path, "/usr") && !below(path, "/usr/local"):
 		f.Packages = appendNew(f.Packages, workerapi.NeededPackage{For: path})
-	case application != "" && f.owners[application] == "":
+	case application != "" && f.ownerOf(application) == "":
 		f.addFile(application, path)
 	case r == anywhere || application != "" || r == outsideSystem && !below(path, "/etc", "/var"):
 		f.addFile(path, path)

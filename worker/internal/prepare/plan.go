@@ -3,18 +3,27 @@ package prepare
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"path/filepath"
+	"regexp"
 	"slices"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/accounts"
+	"drover/worker/internal/host/dpkg"
 )
 
 // plan is what a host lacks.
 type plan struct {
 	steps []step
 	notes []string
+
+	wishes map[string]wish // by the names of the steps of kind MissingPackage
+	// makingRoom and arriving are the two passes of renumber.go.
+	makingRoom, arriving []move
 }
 
 // step is a missing thing, and the command that adds it, if one does.
@@ -35,6 +44,14 @@ func (p *plan) add(n workerapi.Needs, m workerapi.Missing, command ...string) {
 	}
 }
 
+// addOther notes that this host lacks something that another one has, although no workload is known to need it.
+func (p *plan) addOther(m workerapi.Missing, command ...string) {
+	if !slices.ContainsFunc(p.steps, func(known step) bool { return known.Kind == m.Kind && known.Name == m.Name }) {
+		m.Workloads = []string{}
+		p.steps = append(p.steps, step{m, command})
+	}
+}
+
 // doable returns the steps of some kinds that need no person.
 func (p *plan) doable(kinds ...workerapi.MissingKind) []step {
 	return slices.DeleteFunc(slices.Clone(p.steps), func(s step) bool { return s.ByHand != "" || !slices.Contains(kinds, s.Kind) })
@@ -52,18 +69,79 @@ func (p *plan) report() workerapi.PrepareReport {
 	return r
 }
 
-// compare returns what this host lacks. It changes nothing.
-func (t *Target) compare(ctx context.Context, needs []workerapi.Needs) (*plan, error) {
+// source is another host, with the needs of those of its workloads for which this one is prepared.
+type source struct {
+	workerapi.HostNeeds // only Host is set for one of protocol.Previous
+	needs               []workerapi.Needs
+	table               accounts.Table
+	// isShared says that this host does not simply replace that one.
+	isShared bool
+}
+
+// sourcesOf sorts needs by their hosts.
+func (t *Target) sourcesOf(ctx context.Context, o workerapi.PrepareOrder, needs []workerapi.Needs) (all []source, err error) {
+	for _, n := range needs {
+		i := slices.IndexFunc(all, func(s source) bool { return s.Host == n.Host })
+		if i < 0 {
+			i, all = len(all), append(all, source{HostNeeds: workerapi.HostNeeds{Host: n.Host}})
+		}
+		all[i].needs = append(all[i].needs, n)
+	}
+	for i := range all {
+		s := &all[i]
+		s.isShared = true
+		if j := slices.IndexFunc(o.Hosts, func(h workerapi.HostNeeds) bool { return h.Host == s.Host }); j < 0 {
+			s.table = tableOf(s.needs)
+		} else if s.HostNeeds = o.Hosts[j]; json.Unmarshal(s.Accounts, &s.table) != nil { // the decoder's error could quote a hash
+			return nil, errs.New(errs.Invalid, "the accounts of %s cannot be read", s.Host)
+		}
+		if err := s.table.Validate(); err != nil {
+			return nil, errs.Wrap(err, "read the accounts of %s", s.Host)
+		}
+		if len(all) == 1 && s.table.Host != "" && !o.Unattended {
+			own, err := t.OwnServices(ctx, s.table, "")
+			if err != nil {
+				return nil, err
+			}
+			s.isShared = len(own) > 0
+		}
+	}
+	return all, nil
+}
+
+// compare returns what this host lacks. It changes nothing, and notes in j what it has found.
+func (t *Target) compare(ctx context.Context, j *job) (*plan, error) {
 	here, err := t.Workloads(ctx)
 	if err != nil {
 		return nil, err
 	}
 	p := &plan{}
-	if needs, err = p.addUnits(ctx, t.Host, here, needs); err != nil {
+	needs, err := p.addUnits(ctx, t.Host, here, j.order.Needs)
+	if err != nil {
 		return nil, err
 	}
-	p.addAccounts(readAccounts(), needs)
-	p.addPackages(readDatabase(dpkgDir), hasApt(), needs)
+	if j.sources, err = t.sourcesOf(ctx, j.order, needs); err != nil {
+		return nil, err
+	}
+	foreign := []string{filepath.Dir(t.Dir)}
+	for _, w := range here {
+		if w.Spec.Traits().OwnRoot {
+			foreign = append(foreign, w.Spec.Carried()...)
+		}
+		if w.Spec.Rootfs != "" && w.Spec.Rootfs != "/" {
+			foreign = append(foreign, w.Spec.Rootfs)
+		}
+	}
+	if j.owners, err = ownersHere(foreign); err != nil {
+		return nil, err
+	}
+	if err := t.addAccounts(ctx, p, j.sources, j.owners); err != nil {
+		return nil, err
+	}
+	if hasApt() {
+		p.addAptFiles(j.sources)
+	}
+	p.addPackages(dpkg.Read(""), hasApt(), j.sources, j.history)
 	for _, n := range needs {
 		for _, line := range n.Locales {
 			if !hasLocale(ctx, line) {
@@ -72,46 +150,15 @@ func (t *Target) compare(ctx context.Context, needs []workerapi.Needs) (*plan, e
 		}
 		p.addFiles(n, Volumes(here))
 	}
-	return p, p.addDaemons(ctx, needs)
+	return p, cmp.Or(p.addTimers(ctx, j.sources, j.history), p.addDaemons(ctx, needs))
 }
 
-func (p *plan) addPackages(d database, withApt bool, needs []workerapi.Needs) {
-	for _, n := range needs {
-		for _, want := range n.Packages {
-			if !d.lacks(want) || want.ModuleOf != "" && slices.ContainsFunc(n.Packages, func(other workerapi.NeededPackage) bool {
-				return other.Name == want.Name && other.ModuleOf == ""
-			}) {
-				continue
-			}
-			m := workerapi.Missing{Kind: workerapi.MissingPackage, Name: cmp.Or(want.Name, want.For), Detail: "for " + want.For}
-			switch {
-			case want.ModuleOf != "" && !withApt:
-				p.notes = appendNew(p.notes, fmt.Sprintf("%s may also load the package %s", n.Workload, want.Name))
-				continue
-			case want.ModuleOf != "":
-				m.Kind, m.Detail = workerapi.MissingModule, "for "+want.ModuleOf
-			case want.Name == "":
-				m.Detail, m.ByHand = "its package is not known", "install what has these files, and leave its services disabled"
-			case !withApt:
-				m.ByHand, m.Blocks = "there is no apt: make the listed users first, then install these, and leave their services disabled", true
-			}
-			p.add(n, m)
-		}
-	}
-}
-
-// markUnavailable leaves the packages that apt cannot get to a person. For a module, a note is enough.
-func (p *plan) markUnavailable(names []string) {
-	p.steps = slices.DeleteFunc(p.steps, func(s step) bool {
-		drop := s.Kind == workerapi.MissingModule && slices.Contains(names, s.Name)
-		if drop {
-			p.notes = append(p.notes, fmt.Sprintf("apt does not find %s, which %s may load", s.Name, s.Workloads[0]))
-		}
-		return drop
-	})
-	for i, s := range p.steps {
-		if s.Kind == workerapi.MissingPackage && slices.Contains(names, s.Name) {
-			p.steps[i].ByHand = "apt does not find it: add its source to /etc/apt/sources.list.d, and see that `apt-get update` works"
+func (p *plan) addAptFiles(sources []source) {
+	for _, s := range sources {
+		files, notes := aptFilesFor("", s.HostNeeds)
+		p.notes = appendNew(p.notes, notes...)
+		for _, f := range files {
+			p.addOther(workerapi.Missing{Kind: workerapi.MissingSource, Name: f.Path, Detail: "from " + s.Host})
 		}
 	}
 }
@@ -144,22 +191,42 @@ func Volumes(all []workload.Status) (paths []string) {
 	return paths
 }
 
+func whole(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
+
 // checkNames refuses names that a command would take for something else, such as an option.
-func checkNames(needs []workerapi.Needs) error {
-	account, debian := whole(`\w[\w.@-]*\$?`), whole(`([a-z0-9][a-z0-9.+-]*[a-z0-9+])?`)
+func checkNames(o workerapi.PrepareOrder) error {
+	debian, version := whole(`([a-z0-9][a-z0-9.+-]*[a-z0-9+])?`), whole(`[\w.+~:-]+`)
 	unit, locale := whole(`(\w[\w:.@\\-]*)?`), whole(`\w[\w.@-]* \w[\w.-]*`)
-	for _, n := range needs {
-		var accounts, packages []string
-		for _, a := range slices.Concat(n.Users, n.Groups) {
-			accounts = append(append(accounts, a.Name), a.Groups...)
-		}
+	var bad []string
+	check := func(valid *regexp.Regexp, names ...string) {
+		bad = append(bad, slices.DeleteFunc(slices.Clone(names), valid.MatchString)...)
+	}
+	for _, n := range o.Needs {
+		check(unit, append([]string{n.Unit}, n.Daemons...)...)
+		check(locale, n.Locales...)
 		for _, p := range n.Packages {
-			packages = append(packages, p.Name)
+			check(debian, p.Name)
 		}
-		bad := slices.Concat(slices.DeleteFunc(accounts, account.MatchString), slices.DeleteFunc(packages, debian.MatchString),
-			slices.DeleteFunc(append([]string{n.Unit}, n.Daemons...), unit.MatchString), slices.DeleteFunc(slices.Clone(n.Locales), locale.MatchString))
+		for name, v := range n.Versions {
+			check(debian, name)
+			check(version, v)
+		}
 		if len(bad) > 0 {
 			return errs.New(errs.Invalid, "service %s needs %.80q, which is no valid name", n.Workload, bad[0]).WithNext("name only the other services")
+		}
+	}
+	for _, h := range o.Hosts {
+		check(unit, h.Host)
+		for _, p := range h.Packages {
+			if p.Chosen {
+				check(debian, p.Name)
+			}
+		}
+		for _, timer := range h.Timers {
+			check(unit, timer.Unit)
+		}
+		if len(bad) > 0 {
+			return errs.New(errs.Invalid, "host %.80s has %.80q, which is no valid name", h.Host, bad[0]).WithNext("name only the services of other hosts")
 		}
 	}
 	return nil

@@ -1,16 +1,19 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/accounts"
+	"drover/worker/internal/host/dpkg"
 	"drover/worker/internal/supervisor"
 )
 
@@ -19,19 +22,35 @@ const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 // Target prepares this host.
 type Target struct {
 	Host      string
-	Dir       string // for apt's log; it survives a reboot
+	Dir       string // in the worker's state directory, for apt's log and the history
 	Workloads func(context.Context) ([]workload.Status, error)
-	Log       *slog.Logger
+	Accounts  *accounts.Store
+	// OwnServices names services that keep this host from being the replacement of a table's host.
+	OwnServices func(ctx context.Context, from accounts.Table, except string) ([]string, error)
+	Log         *slog.Logger
 
 	Receiver
+	lastSum sumCache
 }
 
 // progress reports a step.
 type progress func(format string, args ...any)
 
+// job is one call of Prepare.
+type job struct {
+	order   workerapi.PrepareOrder
+	say     progress
+	apt     apt
+	history *history
+
+	// sources and owners are set by compare.
+	sources []source
+	owners  owners
+}
+
 // Prepare implements workerapi.Calls.
 func (t *Target) Prepare(ctx context.Context, o workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
-	if err := checkNames(o.Needs); err != nil {
+	if err := checkNames(o); err != nil {
 		return err
 	}
 	say := func(format string, args ...any) {
@@ -42,75 +61,173 @@ func (t *Target) Prepare(ctx context.Context, o workerapi.PrepareOrder, send fun
 		return err
 	}
 	defer lock.Close()
-	var unavailable []string
+	j := &job{order: o, say: say, apt: apt{t.Dir, lock, say}, history: readHistory(t.Dir)}
 	if o.Disable {
-		err = t.disable(ctx, o.Needs, say)
+		err = t.disable(ctx, j)
 	}
 	if o.Install && err == nil {
-		unavailable, err = t.install(ctx, o.Needs, lock, say)
+		err = t.install(ctx, j)
 	}
 	if err != nil {
 		return err
 	}
-	p, err := t.compare(ctx, o.Needs)
+	p, err := t.compare(ctx, j)
 	if err != nil {
 		return err
 	}
-	if p.markUnavailable(unavailable); o.Disable {
+	if o.Install {
+		if err := t.remember(j, p); err != nil {
+			return err
+		}
+	}
+	p.markUnavailable(j.history.Unavailable, o.Install)
+	if o.Disable {
 		p.markStillEnabled()
 	}
 	return send(p.report())
 }
 
+// remember notes for what this host was prepared, and whether it has got all. left is what it lacks.
+func (t *Target) remember(j *job, left *plan) error {
+	isWhole := !left.isBlocked() && len(left.doable(workerapi.MissingPackage)) == 0
+	for _, s := range j.sources {
+		j.history.Hosts[s.Host] = ""
+		if isWhole {
+			j.history.Hosts[s.Host] = s.Sum
+		}
+		for _, n := range s.needs {
+			j.history.Workloads = appendNew(j.history.Workloads, n.Workload)
+		}
+	}
+	return j.history.save(t.Dir)
+}
+
 // disable keeps the workloads' units from starting at boot, also those whose files have just come.
-func (t *Target) disable(ctx context.Context, needs []workerapi.Needs, say progress) error {
+func (t *Target) disable(ctx context.Context, j *job) error {
 	if !supervisor.Booted() {
 		return nil
 	}
 	if _, err := run(ctx, "systemctl", "daemon-reload"); err != nil {
 		return err
 	}
-	p, err := t.compare(ctx, needs)
+	p, err := t.compare(ctx, j)
 	if err != nil {
 		return err
 	}
-	return t.runSteps(ctx, p.doable(workerapi.MissingDisabling), say)
+	return t.runSteps(ctx, p.doable(workerapi.MissingDisabling), j.say)
 }
 
-// install adds the accounts first, because a package would give its own another number. It returns the packages that apt
-// cannot get.
-func (t *Target) install(ctx context.Context, needs []workerapi.Needs, lock *os.File, say progress) (unavailable []string, err error) {
-	p, err := t.compare(ctx, needs)
-	if err != nil || p.isBlocked() {
-		return nil, err
+// install adds the accounts first, because a package would give its own another number.
+func (t *Target) install(ctx context.Context, j *job) error {
+	p, err := t.compare(ctx, j)
+	if err != nil {
+		return err
 	}
-	if err := t.runSteps(ctx, p.doable(workerapi.MissingGroup, workerapi.MissingUser, workerapi.MissingMembership), say); err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, s := range p.doable(workerapi.MissingPackage, workerapi.MissingModule) {
-		names = appendNew(names, s.Name)
-	}
-	if len(names) > 0 {
-		t.Log.Warn("installing packages for the workloads of other hosts", "packages", names)
-		if unavailable, err = (apt{t.Dir, lock, say}).install(ctx, names); err != nil {
-			return nil, err
+	daemons := p.doable(workerapi.MissingDaemon) // those that are not installed yet
+	if len(j.history.Renumbering) > 0 || j.apt.wasInterrupted() {
+		if err := t.finishRenumbering(ctx, j); err != nil {
+			return err
+		}
+		if err := j.apt.finish(ctx); err != nil {
+			return err
+		}
+		if p, err = t.compare(ctx, j); err != nil {
+			return err
 		}
 	}
-	wanted := len(p.doable(workerapi.MissingPackage))
-	if p.markUnavailable(unavailable); len(p.doable(workerapi.MissingPackage)) < wanted { // the next steps may need that package
-		return unavailable, nil
+	if p.isBlocked() {
+		return nil
 	}
-	if err := t.runSteps(ctx, p.doable(workerapi.MissingDaemon), say); err != nil {
-		return nil, err
+	if err := t.mergeAccounts(ctx, j, p); err != nil {
+		return err
+	}
+	if err := t.installPackages(ctx, j, p.doableWishes()); err != nil {
+		return err
+	}
+	if p, err = t.compare(ctx, j); err != nil {
+		return err
+	}
+	holds := p.doable(workerapi.MissingHold)
+	for _, s := range holds {
+		j.history.Held = appendNew(j.history.Held, s.Name)
+	}
+	if err := cmp.Or(j.history.save(t.Dir), t.runSteps(ctx, append(holds, p.doable(workerapi.MissingTimer)...), j.say)); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(p.doableWishes(), func(w wish) bool { return w.isNeeded }) { // the next steps may need that package
+		return nil
+	}
+	if err := t.runSteps(ctx, daemons, j.say); err != nil {
+		return err
 	}
 	for _, s := range p.doable(workerapi.MissingLocale) {
-		say("generating the locale %s", s.Name)
+		j.say("generating the locale %s", s.Name)
 		if err := generateLocale(context.WithoutCancel(ctx), s.Name); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return unavailable, nil
+	return nil
+}
+
+// installPackages adds the other hosts' sources, and installs what apt can get. The history says why it could not get the rest.
+func (t *Target) installPackages(ctx context.Context, j *job, wishes []wish) error {
+	if !hasApt() {
+		return nil
+	}
+	for _, s := range j.sources {
+		files, _ := aptFilesFor("", s.HostNeeds)
+		for _, f := range files {
+			j.say("adding %s", f.Path)
+			if err := writeAptFile("", f); err != nil {
+				return err
+			}
+		}
+	}
+	if len(wishes) == 0 {
+		return nil
+	}
+	before, h := dpkg.Read(""), j.history
+	var ownHolds []string
+	for _, w := range wishes {
+		delete(h.Unavailable, w.Name)
+		if before.Packages[w.Name].Held {
+			ownHolds = append(ownHolds, w.Name)
+		}
+	}
+	if len(ownHolds) > 0 { // they come back with the next step, if the other host still has them
+		if _, err := run(ctx, append([]string{"apt-mark", "unhold"}, ownHolds...)...); err != nil {
+			return err
+		}
+	}
+	arguments, err := j.apt.choose(ctx, wishes, h.Unavailable)
+	if err != nil {
+		return err
+	}
+	var automatic []string
+	for _, w := range wishes {
+		if _, had := before.Packages[w.Name]; had || h.Unavailable[w.Name] != "" {
+			continue
+		}
+		h.Installed = appendNew(h.Installed, w.Name)
+		if w.Automatic && !w.isNeeded {
+			automatic = append(automatic, w.Name)
+		}
+	}
+	if err := h.save(t.Dir); err != nil || len(arguments) == 0 {
+		return err
+	}
+	t.Log.Warn("installing packages for the workloads of other hosts", "packages", arguments)
+	err = j.apt.install(ctx, arguments)
+	for name := range dpkg.Read("").Packages { // also the dependencies, whose timers count
+		if _, had := before.Packages[name]; !had {
+			h.Installed = append(h.Installed, name)
+		}
+	}
+	h.Installed = slices.Compact(slices.Sorted(slices.Values(h.Installed)))
+	if err = cmp.Or(err, h.save(t.Dir)); err == nil && len(automatic) > 0 {
+		_, err = run(ctx, append([]string{"apt-mark", "auto"}, automatic...)...)
+	}
+	return err
 }
 
 // runSteps interrupts no command, so that none leaves half of its changes.

@@ -18,7 +18,7 @@ type Missing []workerapi.Missing
 func (v Missing) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, m := range v {
-		rows = append(rows, []string{string(m.Kind), m.Name, strings.Join(m.Workloads, ","), cmp.Or(m.Detail, "-")})
+		rows = append(rows, []string{string(m.Kind), m.Name, cmp.Or(strings.Join(m.Workloads, ","), "-"), cmp.Or(m.Detail, "-")})
 	}
 	if len(rows) > 0 {
 		Table(w, "KIND NAME SERVICES DETAIL", rows)

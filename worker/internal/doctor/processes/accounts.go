@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -99,27 +98,26 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 	for _, d := range slices.Concat(users.differences("user", inv.Host, inv.Accounts.Users), groups.differences("group", inv.Host, inv.Accounts.Groups)) {
 		switch {
 		case d.taken:
-			f.Refuse("users", d.fix+"; `drover prepare "+f.Host+"` prints the commands", "%s, who would get the service's files", d.detail)
-			f.SetCode(errs.Unprepared)
+			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s, who would get the service's files", d.detail)
+			f.Unprepared(inv)
 		case byName && d.renumbered && len(inv.Spec.Volumes) > 0:
-			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, cmp.Or(inv.Unit, inv.Workload))
+			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s: after its next start here %s would not own its files", d.detail, cmp.Or(inv.Unit, inv.Workload))
+			f.Unprepared(inv)
 		case byName && !d.renumbered:
 			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s: its next start here may need that name", d.detail)
 			f.Unprepared(inv)
 			f.List[len(f.List)-1].InPoints = true // a recovery needs only the number
-		case d.renumbered:
-			f.Warn("users", d.fix, "%s: the service and its files keep the number", d.detail)
 		default:
 			f.Warn("users", f.PrepareOr(inv, d.fix), "%s: the service and its files keep the number", d.detail)
 			f.Unprepared(inv)
 		}
 	}
-	dst.checkOtherOwners(f, inv)
+	dst.checkOtherOwners(f, inv, byName)
 }
 
 // checkOtherOwners refuses the further numbers that are another account's here: those of the volumes' files, and those of
-// processes whose user has no name on the source.
-func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory) {
+// processes whose user has no name on the source. byName also refuses an owner who has another number here.
+func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory, byName bool) {
 	if inv.Spec.Traits().OwnRoot {
 		return
 	}
@@ -132,8 +130,13 @@ func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory) {
 		dst.accounts.users.differences("user", inv.Host, others(inv.Access.Owners.Users, inv.Accounts.Users)),
 		dst.accounts.groups.differences("group", inv.Host, others(inv.Access.Owners.Groups, inv.Accounts.Groups)),
 	) {
-		if d.taken {
-			f.Refuse("users", "give those files to another account on "+inv.Host+"; or, here, "+d.fix, "%s, who would get its files in the volumes", d.detail)
+		switch {
+		case d.taken:
+			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s, who would get its files in the volumes", d.detail)
+			f.Unprepared(inv)
+		case d.renumbered && byName:
+			f.Refuse("users", f.PrepareOr(inv, d.fix), "%s, and so would not own its files in the volumes", d.detail)
+			f.Unprepared(inv)
 		}
 	}
 	for _, a := range dst.accounts.users {

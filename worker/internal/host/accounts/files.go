@@ -310,6 +310,18 @@ func (f *files) removeGroup(name string) {
 	f.all[gshadowFile].remove(name)
 }
 
+// renumber replaces the IDs in one field of the lines that have so many fields.
+func (f *file) renumber(fields, field int, ids map[int]int) {
+	for _, line := range f.lines {
+		if len(line) != fields {
+			continue
+		}
+		if id, err := strconv.Atoi(line[field]); err == nil && ids[id] != 0 {
+			line[field] = strconv.Itoa(ids[id])
+		}
+	}
+}
+
 // isPrimary reports whether a group is some user's primary one.
 func (f *files) isPrimary(gid int) bool {
 	id := strconv.Itoa(gid)

@@ -225,7 +225,7 @@ func (m *merger) fitting(u User) User {
 	p := u.Profile
 	p.Groups = slices.DeleteFunc(slices.Clone(p.Groups), func(name string) bool { return !hasGroup(name) })
 	if _, err := strconv.Atoi(p.Group); err != nil && !hasGroup(p.Group) {
-		p.Group = strconv.Itoa(nobody)
+		p.Group = strconv.Itoa(Nobody)
 	}
 	p.Group = m.files.groupName(p.Group)
 	seen := m.Users[u.Name].Seen.Profile
@@ -258,7 +258,7 @@ func (m *merger) withoutNewRights(was, u User, isUsed bool) User {
 	withheld = without(withheld, append([]string{was.Profile.Group}, was.Profile.Groups...))
 	u.Profile.Groups = without(u.Profile.Groups, withheld)
 	if slices.Contains(withheld, u.Profile.Group) && u.Profile.Group != u.Name {
-		u.Profile.Group = m.files.groupName(strconv.Itoa(nobody))
+		u.Profile.Group = m.files.groupName(strconv.Itoa(Nobody))
 	}
 	return u
 }
@@ -314,12 +314,18 @@ func (n *numbering) assign(want int) int {
 	return id
 }
 
-// spare returns an ID that nobody has or wants, of the same kind as like. Packages count up from 100 and down from 999.
-func (n *numbering) spare(like int) int {
-	id := 500
+// FirstSpare returns where the search for an unused ID of the same kind as like begins. Packages count up from 100 and down
+// from 999, and useradd counts up from the highest ID of a person.
+func FirstSpare(like int) int {
 	if IsPerson(like) {
-		id = 20000
+		return 20000
 	}
+	return 500
+}
+
+// spare returns an ID that nobody has or wants.
+func (n *numbering) spare(like int) int {
+	id := FirstSpare(like)
 	for n.taken[id] || n.wanted[id] {
 		id++
 	}

@@ -176,6 +176,27 @@ func (s *Store) Export(ctx context.Context, workload string) (Table, error) {
 	return s.ledger.table(f, workload), nil
 }
 
+// Numbers returns the host's users and groups.
+func (s *Store) Numbers(ctx context.Context) (users, groups []Number, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, err := s.readLocked(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return f.userNumbers(), f.groupNumbers(), nil
+}
+
+// Renumber gives users and groups new IDs, by their old ones. It changes the owner of no file.
+func (s *Store) Renumber(ctx context.Context, users, groups map[int]int) error {
+	const idField, gidField = 2, 3
+	return s.change(ctx, func(_ *ledger, f *files) {
+		f.all[passwdFile].renumber(passwdFields, idField, users)
+		f.all[passwdFile].renumber(passwdFields, gidField, groups)
+		f.all[groupFile].renumber(groupFields, idField, groups)
+	})
+}
+
 // Others returns those of the host's workloads that have not come the same way as a table.
 func (s *Store) Others(t Table, workloads []string) []string {
 	s.mu.Lock()

@@ -84,15 +84,17 @@ const (
 	firstPerson   = 1000
 	firstReserved = 60000
 	lastReserved  = 65535
-	nobody        = 65534
 )
+
+// Nobody is the ID of the user and the group without rights.
+const Nobody = 65534
 
 // IsPerson reports whether the ID of a user or a group is in the range for people.
 func IsPerson(id int) bool { return id >= firstPerson && (id < firstReserved || id > lastReserved) }
 
-// isIdentity reports whether an account is each host's own. That includes every other name of root.
-func isIdentity(name string, id int) bool {
-	return id == 0 || id == nobody || slices.Contains([]string{"root", "nobody", "nogroup", "drover"}, name)
+// IsIdentity reports whether an account is each host's own. That includes every other name of root.
+func IsIdentity(name string, id int) bool {
+	return id == 0 || id == Nobody || slices.Contains([]string{"root", "nobody", "nogroup", "drover"}, name)
 }
 
 // IsZero reports whether there is no table at all.
@@ -147,7 +149,7 @@ func (g Group) isValid() bool {
 
 func isValidEntry(name string, id int) bool {
 	const lastID = 1<<32 - 2 // the next one means "none", and larger ones wrap around to root
-	return validName().MatchString(name) && id > 0 && id <= lastID && !isIdentity(name, id)
+	return validName().MatchString(name) && id > 0 && id <= lastID && !IsIdentity(name, id)
 }
 
 func areNames(names []string) bool {

@@ -25,6 +25,7 @@ type Package struct {
 	Held      bool
 	Depends   []string          // without those that have alternatives
 	Conffiles map[string]string // the MD5 sums with which they were installed, by path
+	Traits
 }
 
 // Read reads the database of the host whose files are below root, which is "" for this one.
@@ -52,6 +53,7 @@ func (d Database) add(stanza string) {
 		}
 		key, value, _ := strings.Cut(line, ":")
 		field, value = key, strings.TrimSpace(value)
+		p.note(key, value)
 		switch key {
 		case "Package":
 			name = value

@@ -26,6 +26,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/host/accounts"
+	"drover/worker/internal/host/packages"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/state/resources"
 )
@@ -43,6 +44,8 @@ type Bundle struct {
 	Data startfiles.Set `json:"data,omitzero"`
 	// Accounts are those of its host, with the hashes of their passwords; see accounts.go.
 	Accounts accounts.Table `json:"accounts,omitzero"`
+	// Packages are those that a unit needs besides its programs'. Only the doctor's outline has them.
+	Packages []packages.Need `json:"packages,omitempty"`
 
 	accountsRead accounts.Stamp
 }

@@ -113,7 +113,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 		return nil, nil, err
 	}
 	b.Accounts = b.Accounts.Outline()
-	inv.Packages = packagesOf(r, v, *inv)
+	inv.Packages, b.Packages = packagesOf(r, v, *inv)
 	f.addData(v, b.Files, data, others)
 	f.addSharedVolumes(records.Record{Spec: inv.Spec, Pid: w.Pid}, others)
 	if b.Data = data.Sample; b.isEmpty() {

@@ -64,11 +64,11 @@ func TestEachStartFileThatDiffersAndStaysRefuses(t *testing.T) {
 
 func TestATreeKeepsTheVersionsWithWhichItWasStarted(t *testing.T) {
 	r := records.Record{Began: time.Now(), Packages: map[string]string{"db": "1"}}
-	if got := packagesOf(r, survey{}, workerapi.Inventory{}); got["db"] != "1" {
+	if got, _ := packagesOf(r, survey{}, workerapi.Inventory{}); got["db"] != "1" {
 		t.Errorf("after a live move: %v", got)
 	}
 	r.Began = time.Time{}
-	if got := packagesOf(r, survey{}, workerapi.Inventory{}); len(got) > 0 {
+	if got, _ := packagesOf(r, survey{}, workerapi.Inventory{}); len(got) > 0 {
 		t.Errorf("after a restart: %v", got)
 	}
 }

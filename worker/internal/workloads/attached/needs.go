@@ -7,13 +7,20 @@ import (
 	"drover/worker/internal/prepare"
 )
 
-// Uses returns what a host needs beforehand for the start files and jobs in an inventory.
+// Uses returns what a host needs beforehand for the start files, jobs and packages in an inventory.
 func Uses(inv workerapi.Inventory) (u prepare.Uses, err error) {
 	if len(inv.Attached) == 0 {
 		return u, nil
 	}
 	b, err := parseBundle(inv.Attached)
 	u.Files = b.Files.Needs
+	for _, n := range b.Packages {
+		p := workerapi.NeededPackage{Name: n.Name}
+		if isFile(n.Path) {
+			p.For = n.Path
+		}
+		u.Packages = append(u.Packages, p)
+	}
 	for _, j := range b.Jobs {
 		if u.Users = append(u.Users, j.User); j.Unit == "" {
 			u.Daemons = []string{"cron.service"}

@@ -26,6 +26,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 	if err != nil {
 		return nil, nil, err
 	}
+	f.addLackingPackages(b.Packages)
 	all, err := c.plan(ctx, spec, b, false)
 	if err != nil {
 		return nil, nil, err

@@ -1,46 +1,13 @@
-package prepare
+package dpkg
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 )
 
-// Versions returns the versions of this host's packages that own some of the files, by their names.
-func Versions(files []string) map[string]string {
-	d := readDatabase(dpkgDir)
-	owners, all := d.owners(), map[string]string{}
-	for _, file := range files {
-		if name := owners[file]; name != "" {
-			all[name] = d.packages[name].version
-		}
-	}
-	return all
-}
-
-// OlderPackage is a package that this host has in an earlier version than another.
-type OlderPackage struct{ Name, Here, There string }
-
-// Older returns the packages that this host has in earlier versions than the given ones.
-func Older(versions map[string]string) []OlderPackage {
-	if len(versions) == 0 {
-		return nil
-	}
-	return readDatabase(dpkgDir).older(versions)
-}
-
-func (d database) older(versions map[string]string) (all []OlderPackage) {
-	for _, name := range slices.Sorted(maps.Keys(versions)) {
-		if has, known := d.packages[name]; known && compareVersions(has.version, versions[name]) < 0 {
-			all = append(all, OlderPackage{Name: name, Here: has.version, There: versions[name]})
-		}
-	}
-	return all
-}
-
-// compareVersions orders two versions as deb-version(7) does.
-func compareVersions(a, b string) int {
+// CompareVersions orders two versions as deb-version(7) does.
+func CompareVersions(a, b string) int {
 	epochA, upstreamA, revisionA := splitVersion(a)
 	epochB, upstreamB, revisionB := splitVersion(b)
 	return cmp.Or(compareParts(epochA, epochB), compareParts(upstreamA, upstreamB), compareParts(revisionA, revisionB))
