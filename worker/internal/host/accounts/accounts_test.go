@@ -319,6 +319,10 @@ func TestItemsDifferByASaltAndNeverByAPassword(t *testing.T) {
 	if old.sh(`usermod -p '$y$b$one' ann`); ann(old).Sum == first.Sum {
 		t.Error("a new password has the same sum")
 	}
+	old.moveTo(busy, "files")
+	if later := ann(busy); later.Sum != ann(old).Sum || !slices.Equal(later.Earlier, []string{first.Sum}) {
+		t.Errorf("after %+v comes %+v", first, later)
+	}
 }
 
 func TestAVersionIsTheTimeOfItsChange(t *testing.T) {

@@ -20,27 +20,55 @@ func (s *Store) Items(ctx context.Context) ([]workerapi.LocalItem, error) {
 		return nil, err
 	}
 	var all []workerapi.LocalItem
-	add := func(name string, isUnclaimed bool, content ...any) {
-		item := workerapi.LocalItem{Kind: workerapi.LocalAccount, Name: name, Fate: workerapi.Identity}
+	add := func(item workerapi.LocalItem, isUnclaimed bool) {
+		item.Kind, item.Fate = workerapi.LocalAccount, workerapi.Identity
 		if isUnclaimed {
 			item.Fate = workerapi.Unclaimed
 		}
-		item.Sum = hex.EncodeToString(sumOf(fmt.Sprintf("%#v", content))[:16])
 		all = append(all, item)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.ledger.Users)) {
 		u := s.ledger.Users[name].User
-		u.Profile.Version = 0
-		if len(u.Profile.Groups) == 0 {
-			u.Profile.Groups = nil
-		}
-		add(name, IsPerson(u.ID) || u.Password.wasSet(), name, u.ID, u.Profile, saltOf(u.Password.Hash), u.Password.Aging)
+		add(workerapi.LocalItem{Name: name, Sum: u.sum(), Earlier: u.Earlier}, IsPerson(u.ID) || u.Password.wasSet())
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.ledger.Groups)) {
 		g := s.ledger.Groups[name].Group
-		add("%"+name, IsPerson(g.ID), name, g.ID, saltOf(g.Access.Hash), strings.Join(g.Access.Admins, ","), strings.Join(g.Access.Others, ","))
+		sum := shortSum("%s %d %q %q %q", name, g.ID, saltOf(g.Access.Hash), g.Access.Admins, g.Access.Others)
+		add(workerapi.LocalItem{Name: "%" + name, Sum: sum}, IsPerson(g.ID))
 	}
 	return all, nil
+}
+
+func shortSum(format string, args ...any) string {
+	return hex.EncodeToString(sumOf(fmt.Sprintf(format, args...))[:12])
+}
+
+// sum may be shown to anybody.
+func (u User) sum() string {
+	p := u.Profile
+	return shortSum("%s %d %q %q %v %v %q %s", u.Name, u.ID, []string{p.Gecos, p.Home, p.Shell, p.Group}, p.Groups, p.SubUIDs, p.SubGIDs,
+		saltOf(u.Password.Hash), u.Password.Aging)
+}
+
+// replacing returns the user with the sums of the versions that it comes from. So a host that still has one of those does
+// not count as having the only copy.
+func (u User) replacing(versions ...User) User {
+	const maxEarlier = 16
+	var candidates []string
+	for _, v := range versions {
+		candidates = append(candidates, v.sum())
+	}
+	for _, v := range versions {
+		candidates = append(candidates, v.Earlier...)
+	}
+	own := u.sum()
+	u.Earlier = nil
+	for _, sum := range candidates {
+		if sum != own && !slices.Contains(u.Earlier, sum) && len(u.Earlier) < maxEarlier {
+			u.Earlier = append(u.Earlier, sum)
+		}
+	}
+	return u
 }
 
 // saltOf returns the part of a hash that says nothing about the password, and yet is new with each one: its method and its

@@ -73,7 +73,7 @@ func (l *ledger) observe(f *files, workloads []string) {
 		e, isKnown := l.Users[name]
 		switch {
 		case isKnown:
-			e.User = e.changedTo(now, profilesAt, passwordsAt)
+			e.User = e.changedTo(now, profilesAt, passwordsAt).replacing(e.User)
 		case isFirst:
 			e.User = now
 			e.Marks, e.Password.Version = []string{newMark()}, now.Password.recordedChange()

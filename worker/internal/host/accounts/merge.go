@@ -144,11 +144,12 @@ func (m *merger) mergeUser(u User, numbers *numbering) {
 	case !isKnown:
 		e = userEntry{User: u, Brought: true}
 		e.ID, e.IsGuest = numbers.assign(u.ID), false
+		e.User = e.replacing(u)
 		m.result.AddedUsers = append(m.result.AddedUsers, Number{u.Name, e.ID})
 	case haveCommon(e.Marks, u.Marks):
-		e.User = newer(e.User, u)
+		e.User = newer(e.User, u).replacing(e.User, u)
 	case mayLogIn:
-		e.User = joined(e.User, u)
+		e.User = joined(e.User, u).replacing(e.User, u)
 	case IsPerson(e.ID) || IsPerson(u.ID):
 		m.result.Own = append(m.result.Own, u.Name)
 		return

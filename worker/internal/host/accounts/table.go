@@ -31,6 +31,8 @@ type User struct {
 	Marks    []string `json:"marks,omitempty"`
 	Profile  Profile  `json:"profile,omitzero"`
 	Password Password `json:"password,omitzero"`
+	// Earlier has the sums of the versions that this one replaces, the latest first; see items.go.
+	Earlier []string `json:"earlier,omitempty"`
 	// IsGuest says that the user gets no login with this table, not even on a replacement.
 	IsGuest bool `json:"guest,omitempty"`
 }
