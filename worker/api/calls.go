@@ -266,7 +266,7 @@ type Calls interface {
 	// Prepare follows an order, and reports what is missing afterwards. An apt that it has started outlives the call.
 	//drover:call POST /v1/prepare
 	Prepare(ctx context.Context, order PrepareOrder, send func(PrepareReport) error) error
-	// SendNeeded sends a file or directory as a tar stream.
+	// SendNeeded sends a file or directory in the form of a move's local files.
 	//drover:call POST /v1/prepare/send
 	SendNeeded(ctx context.Context, file NeededFile, send func([]byte) error) error
 	// ReceiveNeeded takes a piece of such a stream. When the last one returns, the files that the host lacked are in place.

@@ -1,5 +1,7 @@
 package api
 
+import "encoding/json"
+
 // Needs is what a workload needs of any host, as its owner finds it.
 type Needs struct {
 	Workload string `json:"workload"`
@@ -93,21 +95,13 @@ type NeededFile struct {
 	Uses []string `json:"uses"`
 	// Except are paths below Path that are not copied, such as volumes.
 	Except []string `json:"except,omitempty"`
-	// UIDs and GIDs are the workload's. A copy gives the files of anybody else to root.
-	UIDs []int `json:"uids,omitempty"`
-	GIDs []int `json:"gids,omitempty"`
-	// Parents describes the directories above Path, the nearest first.
-	Parents []Permissions `json:"parents,omitempty"`
+	// UIDs, GIDs and Parents are sent by a host of protocol.Previous, and not used.
+	UIDs    []int           `json:"uids,omitempty"`
+	GIDs    []int           `json:"gids,omitempty"`
+	Parents json.RawMessage `json:"parents,omitempty"`
 }
 
-// Permissions are the mode and the owners of a directory.
-type Permissions struct {
-	Mode uint32 `json:"mode"`
-	UID  int    `json:"uid"`
-	GID  int    `json:"gid"`
-}
-
-// NeededPiece is a part of the tar stream of a NeededFile.
+// NeededPiece is a part of the stream of a NeededFile.
 type NeededPiece struct {
 	Copy   string      `json:"copy"`           // the same in all pieces of one stream
 	File   *NeededFile `json:"file,omitempty"` // only in the first piece

@@ -142,9 +142,9 @@ func (j *job) askOwners(ctx context.Context, chosen []record.Workload) error {
 func (j *job) askHosts(ctx context.Context) error {
 	if j.node.Level() <= protocol.Previous {
 		for i := range j.needs {
-			j.needs[i].Versions = nil
+			j.needs[i].Versions, j.needs[i].Files = nil, nil
 		}
-		j.note("until all hosts are upgraded, only the packages and users that the services are known to need are added")
+		j.note("until all hosts are upgraded, only the packages and users that the services are known to need are added, and no files")
 		return nil
 	}
 	for _, n := range j.needs {
@@ -228,8 +228,7 @@ func (j *job) copyMissing(ctx context.Context, m workerapi.Missing) error {
 		case from == "":
 			file, from = n.Files[i], n.Host
 		case from == n.Host:
-			also := n.Files[i]
-			file.UIDs, file.GIDs, file.Except = slices.Concat(file.UIDs, also.UIDs), slices.Concat(file.GIDs, also.GIDs), slices.Concat(file.Except, also.Except)
+			file.Except = slices.Concat(file.Except, n.Files[i].Except)
 		}
 	}
 	if from == "" {

@@ -47,7 +47,7 @@ func (p *protections) lacksLocked(name string) []reason.Reason {
 // noteLosses remembers the doctor's warnings about a workload's points, for the answer to Protect.
 func (pr *Protector) noteLosses(name string, findings []workerapi.Finding) {
 	losses := slices.DeleteFunc(slices.Clone(findings), func(f workerapi.Finding) bool {
-		return f.Grade != workerapi.Warning || !slices.Contains([]string{"shm", "data", checkFilesOnly}, f.Check)
+		return f.Grade != workerapi.Warning || !slices.Contains([]string{"shm", checkFilesOnly}, f.Check)
 	})
 	for i, f := range losses {
 		losses[i].Mend = advice.ForSnapshot(f.Mend)

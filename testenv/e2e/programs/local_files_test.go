@@ -40,7 +40,7 @@ python3 -c 'import os; os.setxattr("/usr/local/bin/helper", "security.capability
 
 // deskFiles prints what a user can see of those files.
 const deskFiles = `for top in /opt/desk /var/lib/misc/desk.db /var/www/html/uploads /data /srv/data /home/ann /etc/aliases.db /usr/local/bin/helper; do
-	find $top -printf '%p %y %m %u:%g %l\n' -type f -printf '%n %T@\n' -exec cksum {} \; ; done 2>&1 | sort
+	find $top -name '.drover-*' -prune -o -printf '%p %y %m %u:%g %l\n' -type f -printf '%n %T@\n' -exec cksum {} \; ; done 2>&1 | sort
 python3 -c 'import os; print(os.getxattr("/usr/local/bin/helper", "security.capability"))'`
 
 func askDesk(t *testing.T, m *cluster.Member, line string) string {
@@ -120,14 +120,15 @@ func TestAHostWithServicesOfItsOwnKeepsWhatIsItsOwn(t *testing.T) {
 	s := startDesk(t)
 	on(t, s.Alpha, "mkdir -p /root/.ssh /etc/sudoers.d; echo key >/root/.ssh/authorized_keys; echo 'ann ALL=ALL' >/etc/sudoers.d/ann")
 	on(t, s.Beta, "mkdir -p '/data/odd name'; echo other >'/data/odd name/x'\n"+onlyUnit("own", "[Service]", "ExecStart=sleep 1d")+"systemctl start own")
-	s.Refuses(t, errs.Refused, []string{"/data/odd name/x differs", "drover decide alpha --stay /data"}, "migrate", "desk", "--to", "beta")
+	finds(t, doctorRefuses(t, s, "desk", "beta"), "NO-GO local files beta", "/data/odd name/x differs", "drover decide alpha --stay /data")
 	s.Do(t, "decide", "alpha", "--stay", "/data")
 	s.Move(t, "desk", "beta")
 	on(t, s.Beta, "grep -x other '/data/odd name/x' && test -s /var/www/html/uploads/2026/a.jpg -a ! -s /root/.ssh/authorized_keys -a ! -e /etc/sudoers.d/ann")
 
 	t.Log("a large amount needs a decision")
 	on(t, s.Beta, "mkdir /srv/films; fallocate -l 1100M /srv/films/a")
-	s.Refuses(t, errs.Refused, []string{"/srv/films", "too much", "drover decide beta --take /srv/films"}, "migrate", "desk", "--to", "alpha")
+	s.Refuses(t, errs.Refused, []string{"/srv/films", "too much"}, "migrate", "desk", "--to", "alpha")
+	s.Refuses(t, errs.Refused, []string{"/srv/films", "too much"}, "protect", "desk")
 	if said := s.Do(t, "list", "local", "beta"); !strings.Contains(said, "/srv/films") {
 		t.Errorf("the list lacks it:\n%s", said)
 	}

@@ -26,7 +26,7 @@ func TestAnOutdatedCopyCannotBeUsedByMistake(t *testing.T) {
 	on(t, s.Beta, "redis-cli set v after-move; redis-cli save")
 	soon(t, s.Beta, "grep -q after-move /var/backups/redis.tar")
 	soon(t, s.Alpha, oneCopy)
-	on(t, s.Alpha, "! systemctl is-active save.timer && ! systemctl start save.service")
+	on(t, s.Alpha, "! systemctl is-active save.timer && ! systemctl start save.service && rm /var/backups/redis.tar")
 	s.AwaitHost(t, "alpha", "lists its old data", func(h api.Host) bool {
 		return len(h.Facts.OldData) > 0 && h.Facts.OldData[0].Path == "/var/lib/redis.drover-moved"
 	})

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/dpkg"
+	"drover/worker/internal/host/packages"
 )
 
 func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (workerapi.LocalState, error) {
@@ -17,7 +19,11 @@ func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (worker
 		return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
 	}
 	unitsAndJobs, err := s.jobs.LocalUnitsAndJobs(ctx)
-	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs)}, err
+	if err != nil {
+		return workerapi.LocalState{}, err
+	}
+	accounts, err := s.jobs.Accounts().Items(ctx)
+	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs, accounts, packages.Items(dpkg.Read("")))}, err
 }
 
 func (s service) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"path/filepath"
@@ -37,7 +38,23 @@ func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error
 	if err != nil {
 		return workerapi.Needs{}, err
 	}
-	return prepare.Find(ctx, inv, table, prepare.Volumes(here), besides)
+	needs, err := prepare.Find(ctx, inv, table, prepare.Volumes(here), besides)
+	if err == nil {
+		needs.Files, err = s.sized(ctx, needs.Files)
+	}
+	return needs, err
+}
+
+// sized returns those files that this host can send ahead, with their sizes.
+func (s service) sized(ctx context.Context, files []workerapi.NeededFile) (all []workerapi.NeededFile, err error) {
+	for _, f := range files {
+		if f.Bytes, err = s.local.SizeAhead(ctx, f.Path, f.Except); err == nil {
+			all = append(all, f)
+		} else if errs.KindOf(err) != errs.NotFound {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // newPreparation returns what prepares this host.
@@ -45,6 +62,7 @@ func (a *Agent) newPreparation() *prepare.Target {
 	t := &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.workloads.Workloads, Log: a.log}
 	if a.jobs != nil {
 		t.Accounts, t.OwnServices = a.jobs.Accounts(), a.jobs.OwnServices
+		t.Install = a.local.ReceiveAhead
 	}
 	return t
 }
@@ -78,11 +96,26 @@ func (s service) Prepare(ctx context.Context, order workerapi.PrepareOrder, send
 	return s.preparation.Prepare(ctx, order, send)
 }
 
-func (service) SendNeeded(_ context.Context, file workerapi.NeededFile, send func([]byte) error) error {
-	return prepare.Send(file, send)
+func (s service) SendNeeded(ctx context.Context, file workerapi.NeededFile, send func([]byte) error) error {
+	const pieceBytes = 1 << 20
+	if err := s.errNoAccounts(); err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(pieceWriter(send), pieceBytes)
+	if err := s.local.SendAhead(ctx, file.Path, file.Except, out); err != nil {
+		return err
+	}
+	return out.Flush()
 }
 
+type pieceWriter func([]byte) error
+
+func (send pieceWriter) Write(p []byte) (int, error) { return len(p), send(p) }
+
 func (s service) ReceiveNeeded(_ context.Context, piece workerapi.NeededPiece) error {
+	if err := s.errNoAccounts(); err != nil {
+		return err
+	}
 	return s.preparation.Receive(piece)
 }
 

@@ -83,7 +83,7 @@ func Find(ctx context.Context, inv workerapi.Inventory, here accounts.Table, vol
 	isWaived := func(name string) bool { return slices.Contains(spec.Accepted, "package:"+name) }
 	f.Packages = slices.DeleteFunc(f.Packages, func(p workerapi.NeededPackage) bool { return isWaived(p.Name) })
 	maps.DeleteFunc(f.Versions, func(name, _ string) bool { return isWaived(name) })
-	f.describeFiles()
+	f.leaveOutData()
 	return f.Needs, ctx.Err()
 }
 

@@ -9,13 +9,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/discover"
-	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/files/inventory"
 	"drover/worker/internal/host/dpkg"
 	"drover/worker/internal/host/mounts"
 )
@@ -43,19 +42,6 @@ const (
 
 func below(path string, dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) })
-}
-
-// mayCopy reports whether a path may come from another host.
-func mayCopy(path string) bool {
-	switch {
-	case !filepath.IsAbs(path) || filepath.Clean(path) != path || isDrovers(path):
-		return false
-	case below(path, "/dev", "/proc", "/sys", "/run", "/tmp", "/var/tmp", "/var/cache", "/var/log", "/boot", "/etc/alternatives"):
-		return false
-	case below(filepath.Dir(path), "/etc/systemd/system", "/etc/systemd/system.control"):
-		return slices.Contains([]string{"", ".control", ".d"}, filepath.Ext(filepath.Dir(path))) // a link in .wants would enable a unit
-	}
-	return volumes.MayReplace(path) == nil
 }
 
 func isDrovers(path string) bool {
@@ -171,7 +157,7 @@ func (f *finder) addResolved(path string, r reach) {
 		if f.packages[name] == "" || below(f.packages[name], "/etc") {
 			f.packages[name] = path
 		}
-	case below(path, f.data...) || !mayCopy(path) || isRemote(filepath.Dir(path)) || isRemote(path):
+	case below(path, f.data...) || below(path, "/var/log") || inventory.ClassOf(path) == inventory.Identity:
 	case f.owners.IsEmpty() && below(path, "/usr") && !below(path, "/usr/local"):
 		f.Packages = appendNew(f.Packages, workerapi.NeededPackage{For: path})
 	case application != "" && f.ownerOf(application) == "":
@@ -179,13 +165,6 @@ func (f *finder) addResolved(path string, r reach) {
 	case r == anywhere || application != "" || r == outsideSystem && !below(path, "/etc", "/var"):
 		f.addFile(path, path)
 	}
-}
-
-// isRemote reports whether a path is on a file system that the other host has to mount.
-func isRemote(path string) bool {
-	var st unix.Statfs_t
-	remote := []int64{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC}
-	return unix.Statfs(path, &st) == nil && slices.Contains(remote, st.Type)
 }
 
 func (f *finder) addFile(top, used string) {
@@ -196,40 +175,9 @@ func (f *finder) addFile(top, used string) {
 	f.Files[i].Uses = appendNew(f.Files[i].Uses, used)
 }
 
-// describeFiles adds to each file what a copy of it needs.
-func (f *finder) describeFiles() {
-	mounted, _ := mounts.Own() // without the table, a mount is copied like a directory
-	for i := range f.Files {
-		file := &f.Files[i]
-		file.UIDs, file.GIDs = idsOf(f.Users), idsOf(f.Groups)
-		except := slices.Clone(f.data)
-		for _, m := range mounted.Under(file.Path) {
-			except = append(except, m.Mountpoint)
-		}
-		file.Except = slices.DeleteFunc(except, func(path string) bool { return !below(filepath.Dir(path), file.Path) })
-		for dir := filepath.Dir(file.Path); dir != "/"; dir = filepath.Dir(dir) {
-			st := unix.Stat_t{Mode: 0o700}
-			_ = unix.Stat(dir, &st) // if it has gone, the copy fails
-			giveToRoot(*file, &st)
-			file.Parents = append(file.Parents, workerapi.Permissions{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid)})
-		}
-		file.Bytes = sizeOf(*file)
+// leaveOutData notes in each directory the volumes and written files that it has.
+func (f *finder) leaveOutData() {
+	for i, file := range f.Files {
+		f.Files[i].Except = slices.DeleteFunc(slices.Clone(f.data), func(path string) bool { return !below(filepath.Dir(path), file.Path) })
 	}
-}
-
-// sizeOf returns about how many bytes a copy has. It stops counting above mostBytes.
-func sizeOf(file workerapi.NeededFile) (size int64) {
-	_ = filepath.Walk(file.Path, func(path string, info fs.FileInfo, _ error) error {
-		switch {
-		case size > mostBytes:
-			return fs.SkipAll
-		case info == nil: // what cannot be read fails the copy
-		case !isLeftOut(file, path):
-			size += max(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
-		case info.IsDir():
-			return fs.SkipDir
-		}
-		return nil
-	})
-	return size
 }

@@ -173,10 +173,7 @@ func (p *plan) addFiles(n workerapi.Needs, volumes []string) {
 		if f.Bytes >= 1<<20 {
 			m.Detail += fmt.Sprintf(", %d MiB", f.Bytes>>20)
 		}
-		switch {
-		case f.Bytes > mostBytes:
-			m.ByHand = fmt.Sprintf("it has more than %d GiB: copy it yourself, or make its data a volume", mostBytes>>30)
-		case slices.ContainsFunc(volumes, func(v string) bool { return below(f.Path, v) || below(v, f.Path) }):
+		if slices.ContainsFunc(volumes, func(v string) bool { return below(f.Path, v) || below(v, f.Path) }) {
 			m.ByHand = "a service of this host has a volume there: move that away, or copy what is missing yourself"
 		}
 		p.add(n, m)

@@ -48,7 +48,7 @@ func (f *fileSender) sendChangedStartFiles(ctx context.Context) error {
 	}
 	begun := time.Now()
 	defer func() { f.pause.spent("its start files", time.Since(begun)) }()
-	if changed, err := f.startFiles.Refresh(f.s.req.Options.IsCold()); err != nil || !changed {
+	if changed, err := f.startFiles.Refresh(); err != nil || !changed {
 		return err
 	}
 	return f.onAttachedChannel(ctx, f.startFiles.Send)

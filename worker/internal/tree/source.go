@@ -95,7 +95,7 @@ type SourceFiles interface {
 type SentStartFiles interface {
 	// Refresh reads what has been written since, and reports whether the target lacks any of it. It fails if that cannot
 	// come along. Call it when the tree is frozen, or in a cold move stopped.
-	Refresh(isCold bool) (changed bool, err error)
+	Refresh() (changed bool, err error)
 	// Send has the target at the other end of conn install the refreshed files.
 	Send(conn io.ReadWriter) error
 }

@@ -22,7 +22,7 @@ type Action string
 const (
 	Put     Action = "put" // a file, link or node
 	MakeDir Action = "make"
-	Adjust  Action = "adjust" // the attributes of a directory, or of a package's file
+	Adjust  Action = "adjust" // the attributes of what the host has
 	Remove  Action = "remove" // a file, or an empty directory
 )
 
@@ -33,7 +33,7 @@ type Change struct {
 	// Had says that the host has something there. IsOwn says that this exists nowhere else, as far as is known.
 	Had   bool `json:"had,omitempty"`
 	IsOwn bool `json:"own,omitempty"`
-	// Was has the attributes of what is adjusted, or of a removed directory. Modified is the mtime of a file that is put.
+	// Was has the attributes of what is adjusted, or of a removed directory. Modified is the mtime that it is given.
 	Was      *mirror.Attributes `json:"was,omitempty"`
 	Modified int64              `json:"modified,omitempty"`
 

@@ -42,7 +42,7 @@ func (j Journal) Apply(ctx context.Context, m *Merge, changes []Change) error {
 	}
 	lines, hasSaved := []byte("\n"), false // a crash may have cut the last line short
 	for _, c := range changes {
-		if c.Do == Put {
+		if c.Do == Put || c.Do == Adjust {
 			c.Modified = c.to.Mtime
 		}
 		if c.Had {
@@ -189,7 +189,7 @@ func (j Journal) Undo(ctx context.Context, aside string) error {
 	first, last := map[string]int{}, map[string]int64{}
 	for i, c := range slices.Backward(all) {
 		first[string(c.Path)] = i
-		if _, has := last[string(c.Path)]; !has && c.Do == Put {
+		if _, has := last[string(c.Path)]; !has && c.Modified != 0 {
 			last[string(c.Path)] = c.Modified
 		}
 	}
@@ -211,7 +211,7 @@ func (j Journal) Undo(ctx context.Context, aside string) error {
 func (j Journal) undo(ctx context.Context, c Change, modified int64, aside string) error {
 	host, file := place(j.Root), string(c.Path)
 	saved, now := j.savedAt(file), statOf(j.Root+file)
-	if c.Was != nil && c.Was.Mode&unix.S_IFMT != unix.S_IFDIR { // a package's file
+	if c.Was != nil && c.Was.Mode&unix.S_IFMT != unix.S_IFDIR { // a file that was adjusted
 		if saved != "" { // a later pass has replaced it
 			if err := j.undo(ctx, Change{Path: c.Path, Had: true}, modified, aside); err != nil {
 				return err

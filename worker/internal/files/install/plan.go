@@ -25,11 +25,16 @@ type Mode int
 const (
 	// Add brings only the files that the host lacks.
 	Add Mode = iota + 1
+	// Match is for a part that the host seems to have. It is Add, but gives equal files the copy's times.
+	Match
 	// Replace also replaces those that differ.
 	Replace
 	// Exact also removes the host's other local files, and undoes its edits of packages' settings.
 	Exact
 )
+
+// replaces reports whether a mode changes what the host has.
+func (m Mode) replaces() bool { return m >= Replace }
 
 // Part is a file or directory of the copy.
 type Part struct {
@@ -103,7 +108,9 @@ func (m *Merge) Plan(ctx context.Context, p *Plan, part Part, only []string) err
 		if m.brought == nil {
 			m.brought = map[string]bool{}
 		}
-		m.brought[c.from] = c.Do != Remove && c.Do != Adjust
+		if c.Do != Adjust {
+			m.brought[c.from] = c.Do != Remove
+		}
 	}
 	return errs.Wrap(err, "compare %s", part.Path)
 }
@@ -272,7 +279,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 	case inventory.IsGrant(p.at), p.ours.Mode&unix.S_IFMT == unix.S_IFSOCK:
 		return false, nil
 	case !isDir(p.ours):
-		isGone = w.Removed.Has(p.at) && w.Mode != Add || removes && !w.isShipped(p) && !w.isEdited(p)
+		isGone = w.Removed.Has(p.at) && w.Mode.replaces() || removes && !w.isShipped(p) && !w.isEdited(p)
 		if isGone {
 			w.add(Remove, p, nil)
 		}
@@ -304,7 +311,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 // planOtherKind plans a path at which one side has a directory, and the other something else.
 func (w *planner) planOtherKind(p pair) error {
 	before := len(w.plan.Changes)
-	isGone, err := w.planAbsence(p, w.mode(p) != Add)
+	isGone, err := w.planAbsence(p, w.mode(p).replaces())
 	if err != nil {
 		return err
 	}
@@ -324,7 +331,7 @@ func (w *planner) planDirectory(p pair, deep bool) error {
 	}
 	if p.ours == nil {
 		w.add(MakeDir, p, to)
-	} else if w.mode(p) != Add && !inventory.IsShared(p.at) {
+	} else if w.mode(p).replaces() && !inventory.IsShared(p.at) {
 		has, err := mirror.AttributesAt(unix.AT_FDCWD, w.Root+p.onHost, p.ours)
 		if err != nil {
 			return err
@@ -366,9 +373,13 @@ func (w *planner) planFile(p pair) error {
 		return w.planKeys(p, to)
 	}
 	switch isEqual, err := w.isEqual(p, to); {
-	case err != nil || isEqual:
+	case err != nil:
 		return err
-	case mode == Add, w.isEdited(p), mode != Exact && inventory.IsPackageArea(p.onHost) && w.isShipped(p):
+	case isEqual:
+		if mode != Add && p.ours.Mtim != p.theirs.Mtim && !w.isShipped(p) { // so that the hosts' sums agree from now on
+			w.add(Adjust, p, to)
+		}
+	case !mode.replaces(), w.isEdited(p), mode != Exact && inventory.IsPackageArea(p.onHost) && w.isShipped(p):
 		w.plan.Kept = append(w.plan.Kept, p.onHost)
 	default:
 		w.add(Put, p, to)

@@ -20,6 +20,8 @@ type Item struct {
 	Names int   `json:"names,omitempty"` // 0 if it has nothing but a package's files
 	Files int   `json:"files,omitempty"` // names that are no directories
 	Bytes int64 `json:"bytes,omitempty"`
+	// Shape is equal on two hosts whose files in it have the same names, sizes and modes.
+	Shape uint64 `json:"shape,omitempty"`
 	// Modified is the latest mtime of a file, and Touched the latest ctime.
 	Modified time.Time `json:"modified,omitzero"`
 	Touched  time.Time `json:"-"`
@@ -99,6 +101,7 @@ func (inv *Inventory) itemLocked(at string, except Paths) (_ Item, has bool) {
 	}
 	_, item.IsPackages = inv.rules.packages.At(at)
 	item.Names, item.Files, item.Bytes, item.Owners, item.quickSum = t.names, t.files, t.bytes, t.owners, t.sum
+	item.Shape = t.shape
 	if item.IsGenerated = t.edited == 0; t.files > 0 {
 		item.Modified, item.Touched = time.Unix(0, t.modified).UTC(), time.Unix(0, t.touched)
 	}

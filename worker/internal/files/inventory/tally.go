@@ -17,8 +17,8 @@ type tally struct {
 	modified int64 // the latest mtime of a file, in nanoseconds
 	touched  int64 // the latest ctime of a file
 	owners   []uint32
-	// sum is equal for files with the same paths, sizes, times, modes and owners.
-	sum uint64
+	// shape is equal for files with the same paths, sizes and modes. sum also covers their times and owners.
+	shape, sum uint64
 }
 
 // mostOwners bounds the users that a tally lists. Services have few, and the lowest numbers.
@@ -34,7 +34,8 @@ func tallyOf(at string, st *unix.Stat_t, packages dpkg.Files) tally {
 		return t
 	}
 	t.files, t.bytes, t.modified, t.touched = 1, min(st.Size, st.Blocks*512), st.Mtim.Nano(), st.Ctim.Nano()
-	t.sum = hashOf(at, uint64(st.Mode), uint64(st.Uid), uint64(st.Gid), uint64(st.Size), uint64(t.modified)) //nolint:gosec // only hashed
+	t.shape = hashOf(at, uint64(st.Mode), uint64(st.Size))                          //nolint:gosec // only hashed
+	t.sum = hashOf("", t.shape, uint64(st.Uid), uint64(st.Gid), uint64(t.modified)) //nolint:gosec // likewise
 	if !packages.WasInstalling(t.modified) {
 		t.edited = 1
 	}
@@ -46,6 +47,7 @@ func (t *tally) add(other tally) {
 	t.files += other.files
 	t.edited += other.edited
 	t.bytes += other.bytes
+	t.shape += other.shape
 	t.sum += other.sum
 	t.modified = max(t.modified, other.modified)
 	t.touched = max(t.touched, other.touched)
@@ -62,6 +64,7 @@ func (t *tally) remove(other tally) {
 	t.files -= other.files
 	t.edited -= other.edited
 	t.bytes -= other.bytes
+	t.shape -= other.shape
 	t.sum -= other.sum
 }
 

@@ -67,19 +67,6 @@ func ScriptOf(command []string) string {
 	return ""
 }
 
-// JobsData returns the directories that jobs name, and whose files stay on this host.
-func (h Host) JobsData(s Set) (dirs []File) {
-	roots := s.Paths()
-	for _, d := range s.Dirs {
-		isBelow := func(at string) bool { return strings.HasPrefix(at, d.Path+"/") }
-		isParent := slices.ContainsFunc(slices.Concat(roots, h.Volumes), isBelow) || slices.ContainsFunc(s.Dirs, func(other File) bool { return isBelow(other.Path) })
-		if !isParent && !Within(roots, d.Path) && h.hasEntries(d.Path) {
-			dirs = append(dirs, d)
-		}
-	}
-	return dirs
-}
-
 func (h Host) hasEntries(dir string) bool {
 	d, err := os.OpenFile(h.Root+dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {

@@ -3,7 +3,6 @@ package startfiles
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -149,15 +148,6 @@ func FuzzSet(f *testing.F) {
 	})
 }
 
-func TestTheDataThatAJobLeavesBehindIsNamed(t *testing.T) {
-	h := hostWith(t, map[string]string{"/var/lib/reports/all": "1", "/srv/db/rows": "1", "/etc/report/a.conf": ""})
-	h.Volumes = []string{"/srv/db"}
-	job := Program{IsJob: true, Commands: [][]string{{"report", "/etc/report/a.conf", "/srv/db/rows", "/var/lib/reports/all"}}}
-	if got := h.JobsData(h.Read(h.Find(job))); len(got) != 1 || got[0].Path != "/var/lib/reports" {
-		t.Errorf("it leaves %+v", got)
-	}
-}
-
 func TestChangesSinceASetWasReadAreFound(t *testing.T) {
 	write := func(text string) func(string) error {
 		return func(at string) error { return os.WriteFile(at, []byte(text), 0o750) }
@@ -201,47 +191,5 @@ func TestAnApplicationsDirectoriesBecomeAsOnTheSource(t *testing.T) {
 	}
 	if len(target.Missing([]string{"/opt/shop/locks"})) == 0 {
 		t.Error("a directory that the source lacks has stayed")
-	}
-}
-
-func TestDataBesideCodeIsFound(t *testing.T) {
-	h, started := hostWith(t, shopFiles), time.Now().Add(-time.Hour)
-	for name, age := range map[string]time.Duration{"orders.json": 0, "new.py": 0, "access.log": 0, "logo.png": 2 * time.Hour, "stock.db": 2 * time.Hour} {
-		at := h.Root + "/opt/shop/" + name
-		if err := errors.Join(os.WriteFile(at, nil, 0o644), os.Chtimes(at, time.Time{}, time.Now().Add(-age))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	d := h.DataIn([]string{"/opt/shop"}, started)
-	want := [][]string{{"/opt/shop/orders.json", "/opt/shop/stock.db"}, {"/opt/shop/access.log"}}
-	if diff := cmp.Diff(want, [][]string{d.Sample.Paths(), d.Logs}); diff != "" || len(h.Compare(d.Sample.Roots)) > 0 {
-		t.Errorf("the sample differs from its own host, or: %s", diff)
-	}
-	os.WriteFile(h.Root+"/opt/shop/stock.db", []byte("1"), 0o644)
-	if got := h.DataIn([]string{"/opt/shop"}, started).Sample.NewSince(d.Sample); !slices.Equal(got, []string{"/opt/shop/stock.db"}) {
-		t.Errorf("written since: %q", got)
-	}
-	later := time.Now().Add(time.Hour)
-	os.Chtimes(h.Root+"/opt/shop/orders.json", later, later)
-	if got := h.DataIn([]string{"/opt/shop"}, later.Add(time.Hour)).Sample.Paths(); !slices.Equal(got, want[0]) {
-		t.Errorf("after a restart, the data is %q", got)
-	}
-}
-
-// BenchmarkDataIn measures what the search of a directory adds to a pause.
-func BenchmarkDataIn(b *testing.B) {
-	for _, files := range []int{mostSummed / 10, mostSummed} {
-		b.Run(fmt.Sprint(files), func(b *testing.B) {
-			h := Host{Root: b.TempDir()}
-			for i := range files {
-				at := fmt.Sprintf("%s/opt/shop/node_modules/%d/%d.js", h.Root, i/50, i)
-				if err := errors.Join(os.MkdirAll(path.Dir(at), 0o755), os.WriteFile(at, nil, 0o644)); err != nil {
-					b.Fatal(err)
-				}
-			}
-			for started := time.Now(); b.Loop(); {
-				h.DataIn([]string{"/opt/shop"}, started)
-			}
-		})
 	}
 }

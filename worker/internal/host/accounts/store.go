@@ -19,6 +19,9 @@ import (
 
 // Store has the accounts of one host. It is safe for concurrent use.
 type Store struct {
+	// Lineage returns the fields of Table.Lineage. It may be nil, and is set before any method is called.
+	Lineage func() (name, replaces string)
+
 	root      string // prefix of all paths; "" except in tests and drills
 	file      string // of the ledger; "" if it is not stored
 	workloads func() []string
@@ -173,7 +176,11 @@ func (s *Store) Export(ctx context.Context, workload string) (Table, error) {
 	if err != nil {
 		return Table{}, err
 	}
-	return s.ledger.table(f, workload), nil
+	t := s.ledger.table(f, workload)
+	if s.Lineage != nil {
+		t.Lineage.Name, t.Lineage.Replaces = s.Lineage()
+	}
+	return t, nil
 }
 
 // Numbers returns the host's users and groups.

@@ -91,7 +91,7 @@ func (s service) uses(d startfiles.Difference) bool {
 // with a later bundle.
 func (c *Controller) installLocked(ctx context.Context, s *state, r records.Record, b Bundle) error {
 	all, err := c.plan(ctx, r.Spec, b, r.Migration == "")
-	if err = cmp.Or(err, checkData(r.Spec, b, all)); err != nil {
+	if err != nil {
 		return err
 	}
 	h, a := c.files(), cmp.Or(s.Arrival, &arrival{Began: time.Now().UTC(), Migration: r.Migration, Epoch: r.Epoch})

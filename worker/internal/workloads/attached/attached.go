@@ -40,8 +40,6 @@ type Bundle struct {
 	Project string         `json:"project,omitempty"` // of compose; all its containers bring its files
 	Files   startfiles.Set `json:"files,omitzero"`
 	Jobs    []jobs.Job     `json:"jobs,omitempty"`
-	// Data is a sample of the data beside the workload's code. Only moves have it; see data.go.
-	Data startfiles.Set `json:"data,omitzero"`
 	// Accounts are those of its host, with the hashes of their passwords; see accounts.go.
 	Accounts accounts.Table `json:"accounts,omitzero"`
 	// Packages are those that a unit needs besides its programs'. Only the doctor's outline has them.
@@ -60,7 +58,7 @@ func parseBundle(text []byte) (b Bundle, err error) {
 	for _, j := range b.Jobs {
 		err = cmp.Or(err, j.Validate())
 	}
-	return b, cmp.Or(err, b.Files.Validate(), b.Data.Validate(), b.Accounts.Validate())
+	return b, cmp.Or(err, b.Files.Validate(), b.Accounts.Validate())
 }
 
 // Controller looks after the start files and jobs of a host's workloads. It takes no workload's lock. A nil Controller,
@@ -75,6 +73,8 @@ type Controller struct {
 	// OnStartFiles is told the paths of a workload's settings and code, the others that those name, and the start files that
 	// its bundle carries. Only units and compose projects are carried then. It is set before any method is called.
 	OnStartFiles func(name string, start, named, carried []string)
+	// HasHadOthers is local.Controller's. It is set likewise, and may be nil.
+	HasHadOthers func(from, whichReplaces string) bool
 
 	accounts *accounts.Store
 
@@ -107,8 +107,6 @@ type state struct {
 	saved          []byte         // what its file has
 	sending        startfiles.Set // becomes Sent when the workload leaves; a move that fails leaves no other copy
 	sentBy         migration.ID   // of sending
-	sentData       startfiles.Set // the sample that went with sending
-	search         dataSearch     // which has found sentData
 	ports          []int          // on which the doctor last saw the workload listen
 	isRestoring    bool
 	isRefused      bool      // by the last call of Protect

@@ -66,11 +66,6 @@ func (c *Controller) Leaving(ctx context.Context, r records.Record, id migration
 		for _, d := range h.Compare(carried) {
 			s.Late = append(s.Late, d.Paths()...)
 		}
-		for _, root := range s.Sent.Roots {
-			if root.Stays != "" && slices.Contains(s.search.dirs, root.Path) {
-				s.Late = append(s.Late, h.DataIn([]string{root.Path}, s.search.after).Sample.NewSince(s.sentData)...)
-			}
-		}
 		if len(s.Late) > 0 {
 			c.log.Warn("start files were changed at the end of a move, and stay here", "workload", s.name, "files", s.Late)
 			_ = os.MkdirAll(c.differencesDir(s), 0o700) // else only the log says so

@@ -17,7 +17,6 @@ import (
 const (
 	jobsCheck  = "jobs"
 	filesCheck = "start files"
-	dataCheck  = "data" // the coordinators also show these to whoever protects the workload
 )
 
 // findings collects what the doctor says.
@@ -103,7 +102,6 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 		return nil, nil, err
 	}
 	f, b := findings{host: inv.Host}, c.bundle(s, v)
-	data := c.files(inv.Spec.Volumes...).DataIn(v.Applications, startOf(w.Pid, w.Started))
 	others := c.here.Store.Others(w.Name)
 	f.addJobs(v, !isListed)
 	if err := cmp.Or(c.tieByJobsLocked(ctx, &f, v, others), outlineUnit(ctx, inv, v, b)); err != nil {
@@ -114,12 +112,10 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	}
 	b.Accounts = b.Accounts.Outline()
 	inv.Packages, b.Packages = packagesOf(r, v, *inv)
-	f.addData(v, b.Files, data, others)
 	f.addSharedVolumes(records.Record{Spec: inv.Spec, Pid: w.Pid}, others)
-	if b.Data = data.Sample; b.isEmpty() {
+	if b.isEmpty() {
 		return f.list, nil, nil
 	}
-	f.addJobsData(v.spec, c.files(inv.Spec.Volumes...).JobsData(b.Files))
 	inv.Jobs, b.Files = jobs.Names(b.Jobs), b.Files.Outline()
 	for i, j := range b.Jobs {
 		b.Jobs[i] = j.Outline()

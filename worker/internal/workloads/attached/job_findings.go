@@ -4,7 +4,6 @@ import (
 	"context"
 	"path"
 	"slices"
-	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -110,18 +109,6 @@ func sharedJob(v survey, other service) string {
 		}
 	}
 	return ""
-}
-
-// addJobsData reports the directories that the jobs use, and whose files stay.
-func (f *findings) addJobsData(spec workload.Spec, dirs []startfiles.File) {
-	const stays = "a job uses %s, whose files stay on this host"
-	for _, dir := range dirs {
-		if dir.User.ID == 0 || strings.Contains(dir.Path, "backup") { // root's are mostly the host's own, such as /var/log
-			f.add(jobsCheck, "", stays, dir.Path)
-			continue
-		}
-		f.undecided(jobsCheck, "stays:"+dir.Path, "if they are to move, "+spec.AgainWith([]string{dir.Path}), stays, dir.Path)
-	}
 }
 
 // addArrivingJobs refuses the jobs that this host cannot run, or that would take the place of its own. all is their

@@ -39,10 +39,6 @@ func (c *Controller) Send(ctx context.Context, name string, id migration.ID, con
 		v, err := c.refreshLocked(ctx, s, r)
 		if err == nil {
 			sent = &sentBundle{c: c, spec: r.Spec, host: c.files(r.Spec.Volumes...), bundle: c.bundle(s, v)}
-			if r.Spec.FindVolumes {
-				sent.search = dataSearch{v.Applications, startOf(r.Pid, r.Started)}
-				sent.bundle.Data = sent.host.DataIn(sent.search.dirs, sent.search.after).Sample
-			}
 			sent.noteLocked(s)
 			s.sentBy, s.HandedBack = id, false
 			err = c.addAccounts(ctx, &sent.bundle, r)

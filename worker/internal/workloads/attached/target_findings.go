@@ -4,7 +4,6 @@ import (
 	"context"
 	"path"
 	"slices"
-	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -31,17 +30,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 	if err != nil {
 		return nil, nil, err
 	}
-	if stale := checkData(spec, b, all); stale != nil { // no advice to copy follows, for that could replace newer data
-		f.refuseMove(errs.NextOf(stale), "%s", stale)
-	} else {
-		f.addDeclined(spec, inv.Host, all)
-	}
-	if inv.Options.Seated && !inv.Cold { // the sandbox is made before the start files come
-		named := startfiles.Named(strings.Join(inv.Hardening, " "))
-		if missing := h.Missing(slices.DeleteFunc(named, func(at string) bool { return !b.Files.Lists(at) })); len(missing) > 0 {
-			f.refuseMove("copy it from "+inv.Host+", as with rsync -a", "the sandbox of %s needs %s, which this host lacks", inv.Unit, some(missing))
-		}
-	}
+	f.addDeclined(spec, inv.Host, all)
 	equal = slices.DeleteFunc(b.Files.Paths(), func(at string) bool {
 		return slices.ContainsFunc(all, func(d startfiles.Difference) bool { return d.Root.Path == at && d.Obstacle != "" })
 	})

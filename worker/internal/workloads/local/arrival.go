@@ -205,6 +205,9 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 		if err := a.merge.Plan(ctx, &plan, a.parts[p], only[p]); err != nil {
 			return plan, err
 		}
+		if len(plan.Kept) > kept && a.parts[p].Mode == install.Match {
+			return plan, a.target.conflictAt(plan.Kept[kept], p, "")
+		}
 		if len(plan.Kept) > kept {
 			delete(a.sums, p)
 		}
@@ -358,10 +361,11 @@ func (c *Controller) noteStay(ctx context.Context, name string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cl := c.state.Arrivals[name].Claims
-	c.state.Claims[name] = &cl
-	if c.state.Origin = cmp.Or(c.state.Origin, cl.From); c.state.Origin != cl.From {
-		c.state.Origin = ownOrigin
+	if cl := c.state.Arrivals[name].Claims; name != aheadName {
+		c.state.Claims[name] = &cl
+		if c.state.Origin = cmp.Or(c.state.Origin, cl.From); c.state.Origin != cl.From {
+			c.state.Origin = ownOrigin
+		}
 	}
 	if a == nil {
 		return

@@ -11,6 +11,7 @@ import (
 type holding struct {
 	exists      bool
 	sum         string
+	shape       uint64
 	isGenerated bool
 	history     history
 	// hasRemoved says that it has one of the offer's Removed files.
@@ -78,6 +79,8 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		return verdict{outcome: take, mode: install.Add} // each host has its own settings and state of other software
 	case isAsked && h.user == "" && h.isGenerated:
 		return verdict{outcome: take, mode: install.Replace}
+	case o.Digests == nil && o.Shape == h.shape && !h.hasRemoved: // its sum has its times, so only the copy can tell
+		return verdict{outcome: take, mode: install.Match}
 	}
 	return verdict{outcome: conflict}
 }

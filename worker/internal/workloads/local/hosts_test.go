@@ -148,17 +148,23 @@ func (h *host) begin(name string, to *host) (*move, error) {
 }
 
 // pass returns how many names the source has looked at.
-func (m *move) pass(when mirror.When) (names int) {
+func (m *move) pass(when mirror.When) int {
+	names, err := m.tryPass(when)
+	m.from.must(err)
+	return names
+}
+
+func (m *move) tryPass(when mirror.When) (names int, _ error) {
 	ctx := context.Background()
 	dir, err := m.picker.Dir(ctx, when)
 	m.from.must(err)
 	receiver := &files.Receiver{Workload: m.r.Spec.Name, Local: m.to.arrivalOf(m.r.Spec.Name)}
-	m.from.must(files.Pipe(func(out io.Writer) error {
+	err = files.Pipe(func(out io.Writer) error {
 		found, err := m.sender.Pass(ctx, files.List{dir}, func() []int { return nil }, mirror.PassOptions{When: when}, out)
 		names = found.Names
 		return err
-	}, func(in io.Reader) error { return receiver.Update(ctx, in) }))
-	return names
+	}, func(in io.Reader) error { return receiver.Update(ctx, in) })
+	return names, err
 }
 
 func (m *move) commit() {

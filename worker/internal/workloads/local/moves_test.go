@@ -83,6 +83,31 @@ func TestAConflictNeedsADecision(t *testing.T) {
 	}
 }
 
+func TestALargeItemThatDiffersOnlyInItsTimesIsNoConflict(t *testing.T) {
+	ours := strings.Repeat("a", 5<<20)
+	for theirs, isEqual := range map[string]bool{ours: true, ours[1:] + "b": false} {
+		old, busy := twoHosts(t)
+		old.write("/usr/local/bin/tool", ours)
+		busy.write("/usr/local/bin/tool", theirs)
+		busy.must(os.Chtimes(busy.root+"/usr/local/bin/tool", time.Time{}, time.Unix(1, 0)))
+		old.run("web")
+		old.run("cache")
+		busy.run("db")
+		m, err := old.begin("web", busy)
+		old.must(err)
+		if _, err := m.tryPass(mirror.Running); (err == nil) != isEqual || !isEqual && !strings.Contains(errs.NextOf(err), "--stay /usr/local/bin/tool") {
+			t.Fatalf("the first round ends with %v", err)
+		}
+		if busy.has("/usr/local/bin/tool", theirs); !isEqual {
+			continue
+		}
+		m.commit()
+		if m, err = old.begin("cache", busy); err != nil || len(m.picker.picked) > 0 {
+			t.Errorf("the next move sends it again: %v", err)
+		}
+	}
+}
+
 func TestWhatAnotherServiceOfTheTargetUsesIsNotReplaced(t *testing.T) {
 	old, busy := twoHosts(t)
 	old.write("/etc/web/site", "ours")

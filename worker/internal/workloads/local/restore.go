@@ -40,7 +40,7 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 	a.merge.EditsSince = outline.Time
 	for _, o := range outline.Offers {
 		v, err := t.judge(o)
-		if v.outcome == conflict {
+		if v.outcome == conflict || v.mode == install.Match {
 			v, err = verdict{outcome: take, mode: install.Add}, nil
 			if o.Claim != unclaimed && t.userOf(o) == "" {
 				v.mode = install.Replace
@@ -71,14 +71,7 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 	if c == nil || len(stored.Outline) == 0 {
 		return nil, func() {}, nil
 	}
-	done = func() {
-		c.mu.Lock()
-		if p := c.state.Arrivals[r.Spec.Name]; p != nil {
-			p.isRestoring = false
-		}
-		c.mu.Unlock()
-		_ = c.Conclude(context.WithoutCancel(ctx)) // Check repeats it, and reports an error
-	}
+	done = func() { _ = c.endRestore(context.WithoutCancel(ctx), r.Spec.Name, false) } // Check repeats it, and reports an error
 	a, err := c.unpack(ctx, r.Spec, members, stored, func(a *Arrival, o Outline) error {
 		names, refusal := a.target.missingNames(o)
 		if refusal != nil {
@@ -96,6 +89,16 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 		notes = append(notes, "this host keeps its own "+some(a.kept)+"; `drover points cp SERVICE:PATH DESTINATION` fetches the saved ones from a restore point")
 	}
 	return notes, done, nil
+}
+
+// endRestore concludes an arrival that belongs to no migration. Unless isConfirmed, the workload's record decides.
+func (c *Controller) endRestore(ctx context.Context, name string, isConfirmed bool) error {
+	c.mu.Lock()
+	if p := c.state.Arrivals[name]; p != nil {
+		p.isRestoring, p.Confirmed = false, p.Confirmed || isConfirmed
+	}
+	c.mu.Unlock()
+	return c.Conclude(ctx)
 }
 
 // ForDrill returns a function that puts a restore point's local files into a scratch view of this host, such as an overlay,

@@ -1,10 +1,8 @@
 package local
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -12,11 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/fstab"
 	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
-	"drover/worker/internal/files"
-	"drover/worker/internal/files/install"
 	"drover/worker/internal/files/inventory"
-	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/records"
 )
@@ -136,6 +130,7 @@ func (t *target) holding(o Offer) holding {
 	h.exists = err == nil
 	item, _ := has.Item(at, t.exceptIn(o))
 	h.sum, _ = has.Sum(item)
+	h.shape = item.Shape
 	h.isGenerated = item.IsGenerated || item.Files == 0
 	h.hasRemoved = slices.ContainsFunc(o.Removed, func(p inventory.Path) bool {
 		_, err := os.Lstat(t.c.root + string(p))
@@ -167,29 +162,49 @@ func (t *target) exceptIn(o Offer) inventory.Paths {
 func (t *target) judge(o Offer) (verdict, error) {
 	h := t.holding(o)
 	v, at := decide(o, h, t.isReplacement), string(o.Path)
-	toTake := fmt.Sprintf("`drover decide %s --take %s`", t.from, workload.ShellWord(at))
-	toStay := fmt.Sprintf("`drover decide %s --stay %s`", t.from, workload.ShellWord(at))
 	switch {
 	case v.outcome == undecided:
 		return v, errs.New(errs.Refused, "%s has %s in %d files, which is too much to come along unasked", at, megabytes(o.Bytes), o.Files).
-			WithNext("to take it, run %s; to leave it, %s", toTake, toStay)
+			WithNext("to take it, run %s; to leave it, %s", t.toTake(o.Path), t.toStay(o.Path))
 	case v.outcome == conflict && h.isVolume && h.user != "":
 		return v, errs.New(errs.Refused, "%s uses %s, which is in a volume of %s here", t.spec.Name, at, h.user).
-			WithNext("choose another target; if it can do without, run %s", toStay)
+			WithNext("choose another target; if it can do without, run %s", t.toStay(o.Path))
 	case v.outcome == conflict && h.isVolume:
 		return v, errs.New(errs.Refused, "%s uses %s, and it is decided that this host keeps its own", t.spec.Name, at).
-			WithNext("choose another target; if this host's will do, run %s", toStay)
+			WithNext("choose another target; if this host's will do, run %s", t.toStay(o.Path))
 	case v.outcome == conflict:
-		whose := "this host has its own"
-		if h.user != "" {
-			whose = h.user + " uses this host's"
-		}
-		return v, errs.New(errs.Refused, "%s differs from that of %s, and %s", clashText(o, h), t.from, whose).
-			WithNext("to set this host's aside, run %s; to let each host keep its own, %s", toTake, toStay)
+		return v, t.conflictAt(clashText(o, h), o.Path, h.user)
 	case v.outcome == take && !o.IsGone:
 		return v, fstab.Check(t.c.root + at)
 	}
 	return v, nil
+}
+
+// conflictAt returns the refusal for a file of an item that differs here. user is a service that uses this host's, or "".
+func (t *target) conflictAt(file string, item inventory.Path, user string) error {
+	whose := "this host has its own"
+	if user != "" {
+		whose = user + " uses this host's"
+	}
+	return errs.New(errs.Refused, "%s differs from that of %s, and %s", file, t.from, whose).
+		WithNext("to set this host's aside, run %s; to let each host keep its own, %s", t.toTake(item), t.toStay(item))
+}
+
+// toTake and toStay return the commands with which an operator decides about some items.
+func (t *target) toTake(items ...inventory.Path) string {
+	return fmt.Sprintf("`drover decide %s --take %s`", t.from, joinedWords(items, " --take "))
+}
+
+func (t *target) toStay(items ...inventory.Path) string {
+	return fmt.Sprintf("`drover decide %s --stay %s`", t.from, joinedWords(items, " --stay "))
+}
+
+func joinedWords(items []inventory.Path, between string) string {
+	var words []string
+	for _, p := range items {
+		words = append(words, workload.ShellWord(string(p)))
+	}
+	return strings.Join(words, between)
 }
 
 func clashText(o Offer, h holding) string {
@@ -200,119 +215,3 @@ func clashText(o Offer, h holding) string {
 }
 
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+999_999)/1_000_000) }
-
-// Check is the value of Finding.Check for local files.
-const Check = "local files"
-
-// comingFiles says which files a target has once a workload's have come along.
-type comingFiles struct {
-	// equal are as on the source. In present the target may have kept files of its own.
-	equal, present inventory.Paths
-	except         inventory.Paths
-}
-
-// has reports whether the target gets a file as the source has it.
-func (c comingFiles) has(file string) bool {
-	if item := c.present.Covering(file); item == "" || inventory.ClassOf(file) == inventory.Identity || len(c.except.Covering(file)) > len(item) {
-		return false
-	}
-	_, err := os.Lstat(file)
-	return c.equal.Covers(file) || err != nil
-}
-
-// CheckTarget says what becomes of a workload's local files on this host. comes reports whether a path will be as on
-// the source.
-func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (found []workerapi.Finding, comes func(file string) bool, _ error) {
-	var coming comingFiles
-	outline, err := ParseOutline(inv.Local)
-	if err != nil {
-		return nil, nil, err
-	}
-	spec := inv.Spec
-	spec.Name = inv.Workload
-	t, err := c.targetFor(ctx, spec, outline.Host, memberNames(inv), linkPaths(inv.Links))
-	if err != nil {
-		return nil, nil, err
-	}
-	var taken []Offer
-	var bytes int64
-	for _, o := range outline.Offers {
-		v, refusal := t.judge(o)
-		switch {
-		case refusal != nil:
-			found = append(found, refused(host, refusal))
-		case v.outcome == take && !o.IsGone:
-			taken, bytes = append(taken, o), bytes+o.Bytes
-		case v.outcome != equal:
-			continue
-		}
-		coming.add(o, v)
-	}
-	if _, refusal := t.missingNames(outline); refusal != nil {
-		found = append(found, refused(host, refusal))
-	}
-	if free, err := files.FreeAt(c.here.Store.Dir()); err == nil && bytes > free/2 { // a copy lies there until the move ends
-		found = append(found, workerapi.Finding{
-			Check: Check, Host: host, Verdict: workerapi.NoGo, InPoints: true,
-			Detail: fmt.Sprintf("the files that come along need twice %s, and %s are free", megabytes(bytes), megabytes(free)),
-			Mend:   "free some space; or leave what is not needed, which `drover list local " + outline.Host + "` shows",
-		})
-	}
-	if len(taken) > 0 {
-		found = append(found, workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.Go, Detail: describeTaken(taken, bytes)})
-	}
-	return append(found, checkSandbox(host, inv, coming)...), coming.has, nil
-}
-
-func refused(host string, why error) workerapi.Finding {
-	return workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.NoGo, Detail: why.Error(), Mend: errs.NextOf(why), InPoints: true}
-}
-
-// checkSandbox refuses a live move of a hardened unit whose sandbox needs files that are yet to come: it is made first.
-func checkSandbox(host string, inv workerapi.Inventory, coming comingFiles) []workerapi.Finding {
-	missing := slices.DeleteFunc(startfiles.Named(strings.Join(inv.Hardening, " ")), func(at string) bool { return files.Exists(at) || !coming.has(at) })
-	if len(missing) == 0 || !inv.Options.Seated || inv.Cold {
-		return nil
-	}
-	return []workerapi.Finding{{
-		Check: Check, Host: host, Verdict: workerapi.NoGo, InPoints: true, Live: true, Code: errs.Unprepared,
-		Detail: fmt.Sprintf("the sandbox of %s needs %s, which this host lacks", inv.Unit, some(missing)), Mend: "run `drover prepare " + host + "`",
-	}}
-}
-
-func (c *comingFiles) add(o Offer, v verdict) {
-	c.present.Add(string(o.Path))
-	if v.outcome != take || v.mode != install.Add {
-		c.equal.Add(string(o.Path))
-	}
-	for _, p := range o.Except {
-		c.except.Add(string(p))
-	}
-}
-
-// describeTaken names the largest of the offers that come along, the claimed ones first.
-func describeTaken(taken []Offer, bytes int64) string {
-	const most = 5
-	slices.SortStableFunc(taken, func(a, b Offer) int {
-		return cmp.Or(cmp.Compare(min(len(b.Claim), 1), min(len(a.Claim), 1)), cmp.Compare(b.Bytes, a.Bytes))
-	})
-	var names []string
-	for _, o := range taken[:min(len(taken), most)] {
-		names = append(names, string(o.Path))
-	}
-	text := strings.Join(names, ", ")
-	if len(taken) > most {
-		text += fmt.Sprintf(" and %d more", len(taken)-most)
-	}
-	return fmt.Sprintf("these come along (%s), and what they replace is set aside: %s", megabytes(bytes), text)
-}
-
-func memberNames(inv workerapi.Inventory) []string { return slices.Collect(maps.Keys(inv.Members)) }
-
-// linkPaths returns the paths at which a workload gets links to its volumes.
-func linkPaths(links []workerapi.VolumeLink) (paths []string) {
-	for _, l := range links {
-		paths = append(paths, l.Path)
-	}
-	return paths
-}
