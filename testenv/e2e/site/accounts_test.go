@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )
@@ -100,4 +101,16 @@ func TestAccountsFollowAMailServer(t *testing.T) {
 	if len(hash) < 20 || strings.Contains(said, "$y$") || found.Out != "" {
 		t.Errorf("a hash such as %q is in %q, or in\n%s", hash, found.Out, said)
 	}
+}
+
+func TestAHardenedUnitNeedsItsUserBeforeItMoves(t *testing.T) {
+	c := fixture.New(t, cluster.Options{Systemd: true, Workers: []string{"alpha", "beta"}})
+	for _, m := range c.Workers {
+		fixture.Sh(t, m.Host, `printf '[Service]\nType=exec\nUser=safe\nPrivateTmp=yes\nExecStart=sleep 1d\n' >/etc/systemd/system/safe.service`)
+	}
+	fixture.Sh(t, c.Member(t, "alpha").Host, "useradd -r -u 650 safe; systemctl start safe")
+	c.Do(t, "adopt", "safe", "--unit", "safe", "--host", "alpha")
+	c.Refuses(t, errs.Refused, []string{"user safe is 650"}, "migrate", "safe", "--to", "beta")
+	c.Do(t, "prepare", "beta")
+	c.Move(t, "safe", "beta")
 }

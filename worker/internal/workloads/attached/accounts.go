@@ -212,7 +212,16 @@ func (c *Controller) CheckAccounts(
 		f.add(usersCheck, "if they log in to the service, give them the same passwords on both hosts",
 			"this host has its own users %s, who get their namesakes' files, and keep their own passwords", some(own))
 	}
+	if inv.Options.Seated && !inv.Cold { // systemd makes its sandbox as its user, before the accounts come
+		result.Users = withoutComing(result.Users, result.AddedUsers, inv.Accounts.Users)
+		result.Groups = withoutComing(result.Groups, result.AddedGroups, inv.Accounts.Groups)
+	}
 	return f.list, result.Users, result.Groups, nil
+}
+
+// withoutComing returns all accounts except those that are yet to be added and that a tree's processes use.
+func withoutComing(all, added []accounts.Number, used map[int]string) []accounts.Number {
+	return slices.DeleteFunc(all, func(n accounts.Number) bool { return used[n.ID] == n.Name && slices.Contains(added, n) })
 }
 
 // SavedAccounts returns the accounts of a saved bundle, or none if that cannot be read.
