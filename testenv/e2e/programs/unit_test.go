@@ -152,7 +152,7 @@ func TestAUnitComesAlongToAHostThatLacksIt(t *testing.T) {
 	on(t, s.Beta, fmt.Sprintf(setVersion, "2", "4"))
 
 	s.Move(t, "beats", "beta")
-	on(t, s.Beta, `systemctl is-enabled beats; [ "$(pgrep -f '[b]eats.py')" = $(systemctl show -P MainPID beats) ]; [ ! -e /srv/done ]`)
+	on(t, s.Beta, `systemctl is-enabled beats; [ "$(pgrep -f '[b]eats.py')" = $(systemctl show -P MainPID beats) ]; [ $(cat /srv/done) = start ]`)
 	finds(t, doctorAccepts(t, s, "beats", "alpha"), "GO service manager alpha") // it still runs alpha's version
 	w := s.Workload(t, "beats")
 	on(t, s.Beta, "systemctl kill -s KILL beats")

@@ -37,7 +37,8 @@ const (
 
 // files is a host's files of accounts. It keeps the lines that it does not understand, and the order of all.
 type files struct {
-	all [fileCount]file
+	root string
+	all  [fileCount]file
 }
 
 type file struct {
@@ -65,7 +66,7 @@ func stampOf(root string) (s Stamp) {
 }
 
 func readFiles(root string) (*files, error) {
-	f := &files{}
+	f := &files{root: root}
 	for i, name := range fileNames {
 		path := root + "/etc/" + name
 		text, err := os.ReadFile(path)

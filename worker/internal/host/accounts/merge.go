@@ -107,6 +107,8 @@ func (m *merger) mergeGroup(g Group, numbers *numbering) {
 	switch {
 	case !isKnown && m.files.all[groupFile].byName[g.Name] != nil: // the line is the host's identity, or not understood
 		return
+	case !isKnown && inDirectory(m.files.root, "group", g.Name):
+		return
 	case !isKnown:
 		e = groupEntry{Group: g, Brought: true}
 		e.ID = numbers.assign(g.ID)
@@ -140,6 +142,9 @@ func (m *merger) mergeUser(u User, numbers *numbering) {
 	mayLogIn := !m.isShared && !u.IsGuest
 	switch {
 	case !isKnown && m.files.all[passwdFile].byName[u.Name] != nil: // the line is the host's identity, or not understood
+		return
+	case !isKnown && inDirectory(m.files.root, "passwd", u.Name):
+		m.result.Own = append(m.result.Own, u.Name)
 		return
 	case !isKnown:
 		e = userEntry{User: u, Brought: true}
