@@ -155,7 +155,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	if cfg.parent == nil {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
 		h.attached.OnStartFiles, h.attached.HasHadOthers = h.local.NoteStart, h.local.HasHadOthers
-		h.attached.Accounts().Lineage = h.local.Lineage
+		h.attached.Accounts().HostName = cfg.Host
 	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
 	h.services = &services.Controller{

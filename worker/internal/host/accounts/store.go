@@ -19,8 +19,7 @@ import (
 
 // Store has the accounts of one host. It is safe for concurrent use.
 type Store struct {
-	// Lineage returns the fields of Table.Lineage. It may be nil, and is set before any method is called.
-	Lineage func() (name, replaces string)
+	HostName string // for its tables; it is set before any method is called
 
 	root      string // prefix of all paths; "" except in tests and drills
 	file      string // of the ledger; "" if it is not stored
@@ -177,9 +176,7 @@ func (s *Store) Export(ctx context.Context, workload string) (Table, error) {
 		return Table{}, err
 	}
 	t := s.ledger.table(f, workload)
-	if s.Lineage != nil {
-		t.Lineage.Name, t.Lineage.Replaces = s.Lineage()
-	}
+	t.HostName = s.HostName
 	return t, nil
 }
 
@@ -213,6 +210,13 @@ func (s *Store) Others(t Table, workloads []string) []string {
 		a, hasArrived := s.ledger.Arrived[name]
 		return hasArrived && a.Host == t.Host && a.Origin == t.Origin
 	})
+}
+
+// IsOrigin reports whether a table comes with a workload that has begun on this host.
+func (s *Store) IsOrigin(t Table) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.loadLocked() == nil && t.Origin == s.ledger.Host
 }
 
 // Offer is a table for this host.

@@ -12,9 +12,10 @@ import (
 // Table is the accounts of one host, as they go to another. Its JSON is stored in checkpoints and restore points.
 type Table struct {
 	// Host identifies the host that sends it. Origin identifies the one on which the arriving service has begun.
-	Host    string  `json:"host,omitempty"`
-	Origin  string  `json:"origin,omitempty"`
-	Lineage Lineage `json:"lineage,omitzero"`
+	Host   string `json:"host,omitempty"`
+	Origin string `json:"origin,omitempty"`
+	// HostName is the name of the host that sends it, in the cluster.
+	HostName string `json:"host_name,omitempty"`
 
 	Users   []User   `json:"users,omitempty"`
 	Groups  []Group  `json:"groups,omitempty"`
@@ -23,12 +24,6 @@ type Table struct {
 	// Used names the users as whom the service and its jobs run. OnlyUsed says that it can see no others, as in a container.
 	Used     []string `json:"used,omitempty"`
 	OnlyUsed bool     `json:"only_used,omitempty"`
-}
-
-// Lineage has the name of a host, and that of the one whose replacement it has been so far, or "".
-type Lineage struct {
-	Name     string `json:"name,omitempty"`
-	Replaces string `json:"replaces,omitempty"`
 }
 
 // User is what all files say of one user.

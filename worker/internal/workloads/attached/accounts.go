@@ -49,7 +49,7 @@ func (c *Controller) OwnServices(ctx context.Context, from accounts.Table, arriv
 	if own := c.accounts.Others(from, here); len(own) > 0 {
 		return own, nil
 	}
-	if c.HasHadOthers != nil && c.HasHadOthers(from.Lineage.Name, from.Lineage.Replaces) { // they may return, as after a maintenance
+	if c.HasHadOthers != nil && c.HasHadOthers(from.HostName) && !c.accounts.IsOrigin(from) { // they may return after a maintenance
 		return []string{"had other services"}, nil
 	}
 	services, err := c.Unmanaged(ctx)

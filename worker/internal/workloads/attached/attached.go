@@ -74,7 +74,7 @@ type Controller struct {
 	// its bundle carries. Only units and compose projects are carried then. It is set before any method is called.
 	OnStartFiles func(name string, start, named, carried []string)
 	// HasHadOthers is local.Controller's. It is set likewise, and may be nil.
-	HasHadOthers func(from, whichReplaces string) bool
+	HasHadOthers func(from string) bool
 
 	accounts *accounts.Store
 

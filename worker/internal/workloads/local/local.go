@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -222,23 +221,13 @@ func (c *Controller) Undecided() []string {
 	return (*all)[:min(len(*all), most)]
 }
 
-// Lineage returns this host's name, and that of the host from which all its workloads so far have come, or "".
-func (c *Controller) Lineage() (name, replaces string) {
+// HasHadOthers reports whether this host has ever had a workload that has not come from the host from.
+func (c *Controller) HasHadOthers(from string) bool {
 	all := c.here.Store.All()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.updateClaimsLocked(all)
-	return c.host, strings.TrimPrefix(c.state.Origin, ownOrigin)
-}
-
-// HasHadOthers reports whether this host has ever had a workload that has not come from the host from. Those do not count
-// if that host is only this one's replacement, as whichReplaces says.
-func (c *Controller) HasHadOthers(from, whichReplaces string) bool {
-	all := c.here.Store.All()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.updateClaimsLocked(all)
-	return c.state.Origin != "" && c.state.Origin != from && whichReplaces != c.host
+	return c.state.Origin != "" && c.state.Origin != from
 }
 
 // Decide replaces the operator's decisions.
