@@ -93,6 +93,8 @@ func covers(other, item workerapi.LocalItem) bool {
 	case item.Kind != workerapi.LocalFile:
 	case item.Sum == "": // its content is not known
 		return false
+	case item.Files == 0 && other.Sum != "": // it has only directories, such as those around volumes that have left
+		return true
 	case other.Files == 0 && item.Files > 0: // A host also remembers the sums of what has left it.
 		return false
 	}

@@ -126,8 +126,8 @@ func (p *plan) addMerge(s source, r accounts.Result) {
 	for _, name := range r.Removed {
 		add(workerapi.MissingUser, name, "was deleted on %s, and goes here too", s.Host)
 	}
-	for _, name := range r.WithoutRanges {
-		p.notes = append(p.notes, fmt.Sprintf("%s does not get the subordinate IDs of %s, which are another's here: see /etc/subuid", name, s.Host))
+	for _, name := range r.OtherRanges {
+		p.notes = append(p.notes, fmt.Sprintf("%s gets other subordinate IDs than on %s, because those are another's here: see /etc/subuid", name, s.Host))
 	}
 	for _, n := range s.needs {
 		for _, u := range n.Users {

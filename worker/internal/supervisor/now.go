@@ -1,15 +1,18 @@
 package supervisor
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
+	unitfile "github.com/coreos/go-systemd/v22/unit"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
@@ -166,7 +169,7 @@ func ContainerIn(group string) string {
 var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
 
 // Enable makes this host's boots start a unit, as `systemctl add-wants multi-user.target` does, unless they do so
-// already. `systemctl disable` undoes it.
+// already. The unit also gets its aliases. `systemctl disable` undoes both.
 func (s Service) Enable(ctx context.Context) error {
 	if s.Manager != systemdName { // for a container, the restart policy or its unit's file decides
 		return nil
@@ -175,9 +178,27 @@ func (s Service) Enable(ctx context.Context) error {
 		if u.file == "" || u.boots(ctx, c) {
 			return nil
 		}
-		return errors.Join(writeLink(u.file, filepath.Join(units, "multi-user.target.wants", u.name)), c.ReloadContext(ctx))
+		err := writeLink(u.file, filepath.Join(units, "multi-user.target.wants", u.name))
+		for _, alias := range aliasesIn(u.file) {
+			if other, _ := inspectUnit(ctx, c, alias); other.file == "" { // else the name is another unit's here
+				err = errors.Join(err, writeLink(u.file, filepath.Join(units, alias)))
+			}
+		}
+		return errors.Join(err, c.ReloadContext(ctx))
 	})
 	return errs.Wrap(err, "have boots start %s", s)
+}
+
+// aliasesIn returns the other names that a unit's file asks for, except those of a template.
+func aliasesIn(file string) (names []string) {
+	text, _ := os.ReadFile(file) // systemd has just read it
+	options, _ := unitfile.DeserializeOptions(bytes.NewReader(text))
+	for _, o := range options {
+		if o.Section == "Install" && o.Name == "Alias" {
+			names = append(names, strings.Fields(o.Value)...)
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return strings.ContainsAny(name, "/@%") || filepath.Ext(name) != ".service" })
 }
 
 // Blocked returns the time since which drover has kept the service's unit from starting on this host, on behalf of any

@@ -77,7 +77,7 @@ var classes = []struct {
 		"/var/lib/apt", "/var/lib/apt-listchanges", "/var/lib/aptitude", "/var/lib/dpkg", "/var/lib/ucf", "/var/lib/pam", "/var/lib/rpm",
 		"/var/lib/dnf", "/var/lib/man-db", "/var/lib/plocate", "/var/lib/logrotate", "/var/lib/shells.state", "/var/lib/python",
 		"/var/lib/vim", "/var/lib/xml-core", "/var/lib/sgml-base", "/var/lib/emacsen-common", "/var/lib/dictionaries-common",
-		"/var/lib/ispell", "/var/lib/aspell", "/var/lib/apache2", "/var/lib/php/modules", "/var/lib/polkit-1", "/var/lib/selinux",
+		"/var/lib/ispell", "/var/lib/aspell", "/var/lib/apache2/*/*_by_maint", "/var/lib/php/modules", "/var/lib/polkit-1", "/var/lib/selinux",
 		"/var/cache/apt", "/var/cache/debconf", "/var/cache/ldconfig", "/var/cache/man", "/var/cache/apparmor", "/var/cache/private",
 		// The system's logs
 		"/var/log/apt", "/var/log/installer", "/var/log/journal", "/var/log/unattended-upgrades", "/var/log/audit", "/var/log/runit",

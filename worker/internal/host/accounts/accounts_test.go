@@ -211,7 +211,7 @@ func TestATakenNumberOrRangeIsNotShared(t *testing.T) {
 	old, busy := newHost(t, addAnn, "mail"), newHost(t, "useradd -u 1000 bert", "shop")
 	r := old.moveTo(busy, "mail")
 	busy.expect("ann", "20000:"+GuestShell+" $y$a$one mail")
-	if ranges := busy.sh("cut -d: -f1 etc/subuid"); ranges != "bert" || !slices.Equal(r.WithoutRanges, []string{"ann"}) {
+	if ranges := busy.sh("cat etc/subuid"); ranges != "bert:100000:65536\nann:268435456:65536" || !slices.Equal(r.OtherRanges, []string{"ann"}) {
 		t.Errorf("the ranges are those of %q, and the result is %+v", ranges, r)
 	}
 }

@@ -230,6 +230,21 @@ func (f *file) isRangeTaken(r Range, user string) bool {
 	})
 }
 
+// freeRanges returns ranges of the same sizes that nobody has. They lie far above those that useradd gives next, which
+// further accounts may bring.
+func (f *file) freeRanges(like []Range) (all []Range) {
+	next := int64(1 << 28)
+	for _, line := range f.lines {
+		if other, is := parseRange(line); is && other.First < 1<<30 {
+			next = max(next, other.First+other.Count)
+		}
+	}
+	for _, r := range like {
+		all, next = append(all, Range{next, r.Count}), next+r.Count
+	}
+	return all
+}
+
 // putUser changes the lines that differ between two versions of a user. was is zero for a new one. The groups must exist.
 func (f *files) putUser(was, u User) {
 	p := u.Profile

@@ -26,8 +26,8 @@ type Result struct {
 	Changed, Removed, Guests []string
 	// Own names the table's people for whom the host keeps another account of the same name.
 	Own []string
-	// WithoutRanges names the users whose subordinate IDs are another's here.
-	WithoutRanges []string
+	// OtherRanges names the users who get other subordinate IDs, because theirs are another's here.
+	OtherRanges []string
 	// Users and Groups are all that the host has afterwards.
 	Users, Groups []Number
 }
@@ -239,8 +239,11 @@ func (m *merger) fitting(u User) User {
 		return slices.ContainsFunc(ranges, func(r Range) bool { return !slices.Contains(has, r) && f.isRangeTaken(r, u.Name) })
 	}
 	if isTaken(&m.files.all[subuidFile], p.SubUIDs, seen.SubUIDs) || isTaken(&m.files.all[subgidFile], p.SubGIDs, seen.SubGIDs) {
+		if len(seen.SubUIDs)+len(seen.SubGIDs) == 0 {
+			seen.SubUIDs, seen.SubGIDs = m.files.all[subuidFile].freeRanges(p.SubUIDs), m.files.all[subgidFile].freeRanges(p.SubGIDs)
+			m.result.OtherRanges = append(m.result.OtherRanges, u.Name)
+		}
 		p.SubUIDs, p.SubGIDs = seen.SubUIDs, seen.SubGIDs
-		m.result.WithoutRanges = append(m.result.WithoutRanges, u.Name)
 	}
 	return User{Name: u.Name, ID: u.ID, Profile: p, Password: u.Password}
 }

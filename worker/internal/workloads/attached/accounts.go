@@ -172,7 +172,7 @@ func describeMerge(r accounts.Result, beside []string) (notes []string) {
 	add("these users come along", added)
 	add("these users get a newer password or newer settings", r.Changed)
 	add("these users were deleted, and go here too", r.Removed)
-	add("these users do not get their subordinate IDs, which are another's here", r.WithoutRanges)
+	add("these users get other subordinate IDs, because theirs are another's here", r.OtherRanges)
 	if len(beside) > 0 {
 		add("these users get no login, because this host has "+beside[0], r.Guests)
 	}

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -56,6 +57,7 @@ type waiter struct {
 	asked     time.Time
 	now       supervisor.Now // what the service manager answered at the time asked
 	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
+	dueSince  time.Time      // when it began to wait for the addresses of other services
 	populated bool           // the service's cgroup had processes at the last poll
 	fails     string         // why the last poll has failed
 }
@@ -134,7 +136,7 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
 	fo, e := w.follower, w.e
 	runs := fo.Projects.Runs(ctx, r)
-	if !w.signOfStart(r) && !runs {
+	if w.awaitsAddresses(r) || !w.signOfStart(r) && !runs {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
@@ -177,6 +179,25 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 			return nil
 		}
 	}
+}
+
+// awaitsAddresses reports whether a start that is due has to wait for the addresses that other services get after a boot.
+// A member of a set may bind the address of another.
+func (w *waiter) awaitsAddresses(r records.Record) bool {
+	const within = 15 * time.Second
+	if !r.StartDue || r.Spec.Address != "" {
+		w.dueSince = time.Time{}
+		return false
+	}
+	boot, isAwaited := w.follower.Registry.Boot, false
+	for _, other := range w.follower.Here.Store.Others(r.Spec.Name) {
+		if other.Spec.Address != "" && other.Spec.Kind == workload.Adopt && other.Listed() {
+			w.addressed = time.Now()
+			isAwaited = isAwaited || other.AddressKept != boot && (other.StartDue || other.RestartState(boot).AwaitsBootDecision())
+		}
+	}
+	w.dueSince = cmp.Or(w.dueSince, time.Now())
+	return isAwaited && time.Since(w.dueSince) < within
 }
 
 // start has r's manager start its service. handled says that there is nothing to record: it has to wait for another
