@@ -13,5 +13,5 @@ const ThisHost = "this host"
 func AddressTaken(s Spec, holder string) error {
 	p, _ := netip.ParsePrefix(s.Address) // the spec is valid
 	return errs.New(errs.Conflict, "address %s of workload %s is taken: %s has it", p.Addr(), s.Name, holder).
-		WithCause(errs.AddressTaken, holder).WithNext("choose an address that is free")
+		WithCause(errs.AddressTaken, holder).WithNext("choose an address that is free; services with the same label drover/set share one")
 }

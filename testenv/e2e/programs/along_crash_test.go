@@ -19,6 +19,7 @@ func TestWhatComesAlongOutlivesTheDeathOfAWorker(t *testing.T) {
 	)
 	on(t, s.Alpha, "install -D /usr/bin/dash /opt/own/sh; mkdir /var/lib/diary; head -c 16M /dev/urandom > /var/lib/diary/ballast")
 	on(t, s.Beta, "mkdir /var/lib/diary; echo betas > /var/lib/diary/a")
+	staysOnEach(t, s, "/opt/own")
 	runObedient(t, s, "diary", "--", "/opt/own/sh")
 	obeys(t, s, s.Alpha, "diary", "exec 4>/var/lib/diary/a; echo 1 >&4", "")
 	die := func(other string, dying ...*cluster.Member) {

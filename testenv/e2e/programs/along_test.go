@@ -63,6 +63,14 @@ func comesBack(t *testing.T, s *fixture.Cluster, on *cluster.Member, name, probe
 	hosttest.Run(t, on.Host, "rm", "-r", "/srv/checkpoint")
 }
 
+// staysOnEach keeps a path from coming along as a local file, so that the programs in it need copies.
+func staysOnEach(t *testing.T, s *fixture.Cluster, path string) {
+	t.Helper()
+	for _, m := range s.Workers {
+		s.Do(t, "decide", m.Name, "--stay", path)
+	}
+}
+
 // TestProgramsComeAlong moves a program that only alpha has between hosts whose C library is upgraded one by one.
 func TestProgramsComeAlong(t *testing.T) {
 	const (
@@ -78,6 +86,7 @@ func TestProgramsComeAlong(t *testing.T) {
 	upgrade(s.Alpha, "v1")
 	upgrade(s.Beta, "-v2")
 	hosttest.Run(t, s.Alpha.Host, "install", "-D", "/usr/bin/dash", "/opt/my app/sh")
+	staysOnEach(t, s, "/opt/my app")
 	s.Remember(t)
 	runObedient(t, s, "app", "--", "/opt/my app/sh")
 	runObedient(t, s, "twin", "--user", "1000", "--", "/opt/my app/sh")

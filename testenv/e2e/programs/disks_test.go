@@ -45,11 +45,13 @@ func treeSeesItsHostsDisks(t *testing.T, s *fixture.Cluster) {
 	says("hosts", "/tmp/mark /mnt/disk/mark")
 	s.Move(t, "plain", "beta")
 	s.Move(t, "hosts", "beta")
-	if found := hosttest.Run(t, s.Beta.Host, "sh", "-c", "ls /mnt; ls /tmp"); found != "disk\nmark" {
+	if found := hosttest.Run(t, s.Beta.Host, "sh", "-c", "ls /mnt; ls /tmp"); found != "disk\nmark\nmine" { // the second has made that
 		t.Errorf("beta has %q in /mnt and /tmp", found)
 	}
 
-	hosttest.Run(t, s.Alpha.Host, "rm", "/tmp/mine") // which is alpha's
+	for _, m := range s.Workers {
+		hosttest.Run(t, m.Host, "rm", "/tmp/mine")
+	}
 
 	// A file in the tree's own /tmp moves along, whatever beta has under its name.
 	s.Do(t, "run", "opener", "--host", "alpha", "--", "sh", "-c", "echo data > /tmp/open; exec 3< /tmp/open; echo open; while :; do sleep 1; done")

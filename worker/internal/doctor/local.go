@@ -16,7 +16,7 @@ import (
 type Local interface {
 	Changed(ctx context.Context, w workload.Status) ([]string, error)
 	Inspect(ctx context.Context, w workload.Status, inv *workerapi.Inventory) ([]workerapi.Finding, inventory.Paths, error)
-	CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (_ []workerapi.Finding, comes func(file string) bool, _ error)
+	CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (_ []workerapi.Finding, comes func(file string) bool, _ error)
 }
 
 // changedBy returns where the watch has seen a tree change files.
@@ -43,16 +43,11 @@ func (d Doctor) expectLocal(ctx context.Context, host string, inv *workerapi.Inv
 	if d.Local == nil || len(inv.Local) == 0 {
 		return nil, func(string) bool { return false }, nil
 	}
-	found, comes, err := d.Local.CheckTarget(ctx, host, *inv)
+	found, comes, err := d.Local.CheckTarget(ctx, host, inv)
 	if err != nil {
 		return nil, nil, errs.Wrap(err, "compare the local files of service %s on %s", inv.Workload, host)
 	}
 	inv.Installed = slices.DeleteFunc(slices.Clone(inv.Installed), comes)
-	if !inv.Spec.Traits().OwnRoot {
-		inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(open workerapi.File) bool {
-			return !open.Append && !open.Bound && (inv.Cold || open.BuildID == "" && !open.Program && !open.Lent) && comes(open.Path)
-		})
-	}
 	return found, comes, nil
 }
 

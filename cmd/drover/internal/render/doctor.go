@@ -42,7 +42,7 @@ func (v Doctor) WriteText(w io.Writer) {
 		writeWrapped(w, "passed: ", "        ", strings.Join(passed, ", ")+" (--verbose has the details)", screenOf(w).width)
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Volumes)) {
-		paths := cmp.Or(strings.Join(v.Volumes[name], ", "), "none; data on the host's disk stays behind without a --volume")
+		paths := cmp.Or(strings.Join(v.Volumes[name], ", "), "none")
 		writeWrapped(w, "volumes of "+name+": ", "        ", paths, screenOf(w).width)
 	}
 	for _, text := range pause {

@@ -145,7 +145,7 @@ func (v Host) WriteText(w io.Writer) {
 	}
 	Fact(w, "disk", BytesOf(f.DiskFree)+" free")
 	for _, s := range f.SetAside {
-		Fact(w, "set aside", fmt.Sprintf("%s, for volume %s of %s since %s%s", s.Path, s.Volume, s.Workload, Clock(s.Since), sizeOf(s)))
+		Fact(w, "set aside", fmt.Sprintf("%s, for %s of %s since %s%s", s.Path, s.Volume, s.Workload, Clock(s.Since), sizeOf(s)))
 	}
 	for _, d := range f.OldData {
 		Fact(w, "old data", d.Path+", of "+d.Workload)

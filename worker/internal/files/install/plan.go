@@ -46,6 +46,8 @@ type Part struct {
 	Shipped, Removed inventory.Paths
 	// IsKnown says that the host's version is an earlier one of the copy's, so that nobody needs it afterwards.
 	IsKnown bool
+	// EditsSince, if it is not zero, keeps the files that were written on the host after that time, and after the copy's.
+	EditsSince time.Time
 }
 
 // Merge is a copy and the host that is to get it.
@@ -56,12 +58,14 @@ type Merge struct {
 	Owners   Owners
 	// Untouchable are paths of the host that stay as they are, such as volumes.
 	Untouchable inventory.Paths
-	// GrantsLogins says that SSH keys and rules for sudo may be added.
-	GrantsLogins bool
-	// EditsSince, if it is not zero, keeps the files that somebody has written on the host after that time.
-	EditsSince time.Time
+	// IsReplacement says that the host becomes like the copy's, also in its SSH keys and its rules for sudo.
+	IsReplacement bool
+	// Patches are those of the copy's host. No other file of a package is replaced, except for configuration files.
+	Patches inventory.Patches
 
-	brought map[string]bool // by earlier changes, and so to be kept equal in any mode
+	brought      map[string]bool            // by earlier changes, and so to be kept equal in any mode
+	broughtTimes map[string]int64           // the mtimes that those got
+	linked       map[uint64]map[string]bool // the names of the copy's files that have several, by inode
 }
 
 // Plan is what a Merge would do.
@@ -106,13 +110,42 @@ func (m *Merge) Plan(ctx context.Context, p *Plan, part Part, only []string) err
 	}
 	for _, c := range p.Changes[before:] {
 		if m.brought == nil {
-			m.brought = map[string]bool{}
+			m.brought, m.broughtTimes = map[string]bool{}, map[string]int64{}
 		}
 		if c.Do != Adjust {
 			m.brought[c.from] = c.Do != Remove
 		}
+		if c.to != nil {
+			m.broughtTimes[c.from] = c.to.Mtime
+		}
 	}
 	return errs.Wrap(err, "compare %s", part.Path)
+}
+
+// WithOtherNames adds the other names that Plan has seen for some of the copy's files.
+func (m *Merge) WithOtherNames(paths []string) []string {
+	for _, at := range paths {
+		if len(m.linked) == 0 {
+			break
+		}
+		if st := statOf(m.Copy + at); st != nil && st.Nlink > 1 {
+			paths = slices.AppendSeq(paths, maps.Keys(m.linked[st.Ino]))
+		}
+	}
+	return paths
+}
+
+func (m *Merge) noteName(at string, st *unix.Stat_t) {
+	if st.Nlink < 2 {
+		return
+	}
+	if m.linked == nil {
+		m.linked = map[uint64]map[string]bool{}
+	}
+	if m.linked[st.Ino] == nil {
+		m.linked[st.Ino] = map[string]bool{}
+	}
+	m.linked[st.Ino][at] = true
 }
 
 // compareOnly compares single paths. Of a directory that both have it compares only the attributes.
@@ -198,7 +231,7 @@ func (w *planner) comparePair(p pair, deep bool) error {
 		return w.ctx.Err()
 	case w.Except.Has(p.at), w.Untouchable.Covers(p.onHost), inventory.ClassOf(p.onHost) == inventory.Identity:
 		return nil
-	case inventory.IsGrant(p.at) && !w.GrantsLogins:
+	case inventory.IsGrant(p.at) && !w.IsReplacement:
 		return nil
 	case p.theirs == nil:
 		_, err := w.planAbsence(p, w.mode(p) == Exact)
@@ -222,10 +255,32 @@ func (w *planner) isShipped(p pair) bool {
 	return inventory.IsShipped(w.Packages, w.Root, p.onHost, p.ours)
 }
 
-// isEdited reports whether somebody has written the host's file after Merge.EditsSince.
+// isEdited reports whether somebody has written the host's file after Part.EditsSince, and after the copy's.
 func (w *planner) isEdited(p pair) bool {
 	modified := p.ours.Mtim.Nano()
-	return !w.EditsSince.IsZero() && modified > w.EditsSince.UnixNano() && !w.Packages.WasInstalling(modified) && !w.brought[p.at]
+	switch {
+	case w.EditsSince.IsZero(), modified <= w.EditsSince.UnixNano(), p.theirs != nil && modified <= p.theirs.Mtim.Nano():
+		return false
+	case w.brought[p.at]:
+		return modified != w.broughtTimes[p.at]
+	}
+	return !w.Packages.WasInstalling(modified)
+}
+
+// packaged returns the package's file at a path of the host, unless it is a configuration file.
+func (w *planner) packaged(p pair) (dpkg.File, bool) {
+	f, has := w.Packages.At(p.onHost)
+	return f, has && !f.Conffile
+}
+
+// mayReplace reports whether a mode lets the copy's file take the place of the host's, which differs.
+func (w *planner) mayReplace(p pair, mode Mode) bool {
+	f, isPackages := w.packaged(p)
+	if !isPackages {
+		return mode.replaces() && !w.isEdited(p)
+	}
+	base := w.Patches[inventory.Path(p.at)]
+	return base != "" && base == f.RecordedSum(p.onHost) && (w.isShipped(p) || w.IsKnown || w.brought[p.at]) && (mode.replaces() || w.IsReplacement)
 }
 
 func (w *planner) add(do Action, p pair, to *mirror.Attributes) *Change {
@@ -279,7 +334,8 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 	case inventory.IsGrant(p.at), p.ours.Mode&unix.S_IFMT == unix.S_IFSOCK:
 		return false, nil
 	case !isDir(p.ours):
-		isGone = w.Removed.Has(p.at) && w.Mode.replaces() || removes && !w.isShipped(p) && !w.isEdited(p)
+		_, isPackages := w.packaged(p)
+		isGone = w.Removed.Has(p.at) && w.Mode.replaces() || removes && !isPackages && !w.isShipped(p) && !w.isEdited(p)
 		if isGone {
 			w.add(Remove, p, nil)
 		}
@@ -358,12 +414,16 @@ func (w *planner) planFile(p pair) error {
 	if err != nil {
 		return err
 	}
+	w.noteName(p.at, p.theirs)
 	isShipped, mode := w.Shipped.Has(p.at), w.mode(p)
 	if p.ours == nil {
 		_, isInstalled := w.Packages.At(p.onHost)
 		if !isShipped || isInstalled && mode == Exact { // else it is for its package to bring
 			w.add(Put, p, to)
 		}
+		return nil
+	}
+	if w.Packages.IsEmpty() && inventory.IsPackageArea(p.onHost) {
 		return nil
 	}
 	if isShipped && (mode != Exact || w.isShipped(p)) {
@@ -379,7 +439,7 @@ func (w *planner) planFile(p pair) error {
 		if mode != Add && p.ours.Mtim != p.theirs.Mtim && !w.isShipped(p) { // so that the hosts' sums agree from now on
 			w.add(Adjust, p, to)
 		}
-	case !mode.replaces(), w.isEdited(p), mode != Exact && inventory.IsPackageArea(p.onHost) && w.isShipped(p):
+	case !w.mayReplace(p, mode):
 		w.plan.Kept = append(w.plan.Kept, p.onHost)
 	default:
 		w.add(Put, p, to)

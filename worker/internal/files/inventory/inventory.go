@@ -37,6 +37,7 @@ type Inventory struct {
 	top        *dir
 	byHandle   map[handle][]*dir // several if a directory is mounted twice
 	muted      []*dir            // those that do not report all opened files
+	polled     int               // the sum of all directories' field of that name
 	rules      *rules
 	generation Generation
 	sums       map[string]cachedSum

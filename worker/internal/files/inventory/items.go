@@ -174,6 +174,14 @@ func (inv *Inventory) Omits(at string) bool {
 	return !f.Conffile && inv.isShippedLocked(parent, at)
 }
 
+// IsLocal reports whether a file is one that no package has installed so, and that is not the host's identity.
+func (inv *Inventory) IsLocal(at string) bool {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	parent := inv.top.find(parentOf(at))
+	return parent != nil && ClassOf(at) != Identity && !inv.isShippedLocked(parent, at)
+}
+
 // IsForeign reports whether a path is on a file system that is none of the host's own disks, or is hidden.
 func (inv *Inventory) IsForeign(at string) bool {
 	inv.mu.Lock()

@@ -24,6 +24,8 @@ type listing struct {
 	shipped, modified map[string]bool
 	adjusted          map[string]bool
 	version           uint64
+	// linked is the number of its names if a local file in it has others, and else 0.
+	linked int
 }
 
 // coarsest is more than the coarsest timestamp that a kernel gives. A file that has changed more recently may change again
@@ -50,11 +52,22 @@ func (inv *Inventory) list(d *dir) (next []*dir, _ error) {
 	if began > d.listed && d.isAttached() { // else a later listing was quicker
 		d.listed = began
 		inv.takeLocked(d, l, rules)
-		if !l.isMarked {
+		if isWatched := !inv.pollLocked(d, l.linked); !l.isMarked || !isWatched {
 			d.markStale()
 		}
 	}
 	return d.leadingToStale(), nil
+}
+
+// pollLocked reports whether each look is to list a directory, because a file in it can be changed under another name, of
+// which it gets no event. names is listing.linked.
+func (inv *Inventory) pollLocked(d *dir, names int) bool {
+	const mostNames = 5_000 // in all such directories
+	if inv.polled -= d.polled; inv.polled+names > mostNames {
+		names = 0
+	}
+	d.polled, inv.polled = names, inv.polled+names
+	return names > 0
 }
 
 // read marks a directory, and then looks at its entries. One that is gone is empty: its parent reports that.
@@ -113,6 +126,9 @@ func (inv *Inventory) read(d *dir, rules *rules) (l listing, _ error) {
 		if !isShipped {
 			one.tally = tallyOf(at, &st, rules.packages)
 			l.own.add(one.tally)
+			if st.Nlink > 1 {
+				l.linked = len(names)
+			}
 		}
 		if isShared {
 			put(&l.files, at, one)
@@ -199,6 +215,7 @@ func (inv *Inventory) takeLocked(d *dir, l listing, rules *rules) {
 // forgetLocked drops the handles of a directory that has left the tree, and of all below it.
 func (inv *Inventory) forgetLocked(d *dir) {
 	inv.setHandleLocked(d, "")
+	inv.pollLocked(d, 0)
 	for _, below := range d.dirs {
 		inv.forgetLocked(below)
 	}

@@ -14,7 +14,7 @@ const (
 	// Identity describes the host, or is derived from its packages. It is not listed, and never moves. Jobs, accounts and
 	// enabled units count too: they move by entry, and not as files.
 	Identity Class = "identity"
-	// Scratch is a log, cache or temporary file. It is the host's identity unless a service claims it.
+	// Scratch is a log, cache or temporary file. Unless a service claims it, it comes along only if it is small.
 	Scratch Class = "scratch"
 	// Personal files make up a person's login. They go to a replacement of the host, or with a service that claims them.
 	Personal Class = "personal"
@@ -81,6 +81,9 @@ var classes = []struct {
 		"/var/cache/apt", "/var/cache/debconf", "/var/cache/ldconfig", "/var/cache/man", "/var/cache/apparmor", "/var/cache/private",
 		// The system's logs
 		"/var/log/apt", "/var/log/installer", "/var/log/journal", "/var/log/unattended-upgrades", "/var/log/audit", "/var/log/runit",
+		"/var/log/syslog*", "/var/log/messages*", "/var/log/auth.log*", "/var/log/secure*", "/var/log/kern.log*", "/var/log/daemon.log*",
+		"/var/log/debug*", "/var/log/user.log*", "/var/log/cron*", "/var/log/boot*", "/var/log/dmesg*", "/var/log/faillog", "/var/log/dpkg.log*",
+		"/var/log/alternatives.log*", "/var/log/fontconfig.log", "/var/log/cloud-init*", "/var/log/ufw.log*", "/var/log/README", "/var/log/drover*",
 		"/var/log/sysstat", "/var/log/pods", "/var/log/containers", "/var/log/wtmp*", "/var/log/btmp*", "/var/log/lastlog*",
 		"/var/lib/wtmpdb", "/var/lib/lastlog", "/var/crash", "/tmp/systemd-private-*", "/var/tmp/systemd-private-*", "/tmp/hsperfdata_*",
 		// Accounts, jobs and enabled units
@@ -121,6 +124,11 @@ func IsGrant(file string) bool {
 func IsKeyList(file string) bool {
 	return path.Base(path.Dir(file)) == ".ssh" && strings.HasPrefix(path.Base(file), "authorized_keys")
 }
+
+var disposable = patterns("/tmp", "/var/cache", "/home/*/.cache", "/root/.cache")
+
+// IsDisposable reports whether a file is in a place that any administrator may empty.
+func IsDisposable(file string) bool { return disposable.longest(split(file)) > 0 }
 
 // IsShared reports whether each entry of a directory is an item of its own.
 func IsShared(dir string) bool { return shared.has(split(dir)) }

@@ -93,10 +93,12 @@ func Aliases(table mounts.Table, dir string) []string {
 // IsShipped reports whether the file at a path is as a package has installed it, or is a link that is derived from
 // packages. root is the prefix of the path.
 func IsShipped(packages dpkg.Files, root, file string, st *unix.Stat_t) bool {
-	if packages.IsEmpty() {
+	switch {
+	case st.Mode == unix.S_IFREG && st.Size == 0 && st.Uid == 0: // drover's mount point for the copy of a program
+		return true
+	case packages.IsEmpty():
 		return IsPackageArea(file)
-	}
-	if packages.IsShipped(file, st) {
+	case packages.IsShipped(file, st):
 		return true
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFLNK {

@@ -32,6 +32,7 @@ type dir struct {
 	// events counts the reasons to list it again, and listed is that count when its last listing began.
 	events, listed uint64
 	hasStale       bool // it or a directory below it may be stale
+	polled         int  // see pollLocked
 	changed        Generation
 	total          *tally // of all in and below it; nil if that must be added up again
 

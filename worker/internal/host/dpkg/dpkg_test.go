@@ -83,8 +83,12 @@ func TestAFileIsShippedUntilItsContentChanges(t *testing.T) {
 }
 
 func TestAFileOfAPackagesScriptIsKnownByItsTime(t *testing.T) {
-	files := Read(hostWithWeb(t)).Files()
-	for after, want := range map[time.Duration]bool{-time.Second: false, 0: true, time.Minute: true, time.Hour: false} {
+	root, ended := hostWithWeb(t), installed.Add(2*time.Minute)
+	if err := os.Chtimes(root+adminDir+"/status", ended, ended); err != nil {
+		t.Fatal(err)
+	}
+	files := Read(root).Files()
+	for after, want := range map[time.Duration]bool{-time.Second: false, 0: true, time.Minute: true, 3 * time.Minute: false} {
 		if got := files.WasInstalling(installed.Add(after).UnixNano()); got != want {
 			t.Errorf("%s after the unpacking: %t", after, got)
 		}

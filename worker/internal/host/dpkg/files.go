@@ -20,6 +20,8 @@ type Files struct {
 	conffiles []string
 	// unpacked has the times at which packages were unpacked, in order.
 	unpacked []int64
+	// ended is when dpkg last recorded anything.
+	ended int64
 }
 
 // File is a path that a package has installed.
@@ -59,6 +61,9 @@ func (d Database) Files() Files {
 			all.byPath[path] = File{owner, isConffile}
 			all.byPath[Merged(path)] = File{owner, isConffile}
 		}
+	}
+	if info, err := os.Stat(d.root + adminDir + "/status"); err == nil {
+		all.ended = info.ModTime().UnixNano()
 	}
 	slices.Sort(all.unpacked)
 	all.addDiversions()
@@ -100,7 +105,7 @@ const installTakes = 10 * time.Minute
 // is probably one that a package's script has generated.
 func (all Files) WasInstalling(at int64) bool {
 	i, _ := slices.BinarySearch(all.unpacked, at+1)
-	return i > 0 && at-all.unpacked[i-1] < int64(installTakes)
+	return i > 0 && at <= all.ended && at-all.unpacked[i-1] < int64(installTakes)
 }
 
 // IsShipped reports whether the file at a path, whose status is st, is as its package has installed it. It reads only
@@ -119,7 +124,7 @@ func (all Files) IsShipped(path string, st *unix.Stat_t) bool {
 	if !isWritten && !isTouched {
 		return true
 	}
-	sum := f.recordedSum(path)
+	sum := f.RecordedSum(path)
 	switch {
 	case sum == "":
 		return !isWritten
@@ -132,8 +137,8 @@ func (all Files) IsShipped(path string, st *unix.Stat_t) bool {
 // IsTouched reports whether the inode of one of the package's files has changed since it was unpacked.
 func (o *Owner) IsTouched(st *unix.Stat_t) bool { return st.Ctim.Nano() > o.list.Ctim.Nano() }
 
-// recordedSum returns the MD5 sum of one of the package's files, or "" for a link or a diverted file.
-func (o *Owner) recordedSum(path string) string {
+// RecordedSum returns the MD5 sum of one of the package's files, or "" for a link or a diverted file.
+func (o *Owner) RecordedSum(path string) string {
 	text, _ := os.ReadFile(o.sums) // a package need not have one
 	for line := range strings.Lines(string(text)) {
 		sum, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")

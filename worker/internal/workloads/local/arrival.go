@@ -39,6 +39,10 @@ type Arrival struct {
 	// sums has the history that each part has once it stays. One that is not merged whole has none.
 	sums map[inventory.Path][]string
 	kept []string
+	// partial are the parts in which the host has kept files of its own.
+	partial inventory.Paths
+	// began is the time of the offers. since is that from which on the host may have worked with files of their host.
+	began, since time.Time
 	// adjustments are those that have not been made yet.
 	adjustments []inventory.Adjustment
 }
@@ -47,28 +51,39 @@ func (c *Controller) copyOf(name string) string { return filepath.Join(c.dir(), 
 
 func (c *Controller) newArrival(t *target, o Outline) *Arrival {
 	return &Arrival{
-		c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
+		began: time.Now(), since: t.since, c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
 		merge: install.Merge{
 			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.OwnersFor(o.Names, install.ReadNames(c.root)),
-			Untouchable: t.untouchable, GrantsLogins: t.isReplacement,
+			Untouchable: t.untouchable, IsReplacement: t.isReplacement, Patches: o.Patches,
 		},
 	}
 }
 
 // accept notes a verdict about an offer.
 func (a *Arrival) accept(o Offer, v verdict) {
-	if o.Sum != "" && (v.outcome == take || v.outcome == equal) {
-		a.sums[o.Path] = append([]string{o.Sum}, o.Earlier...)
+	if v.outcome == take || v.outcome == equal {
+		a.noteSum(o)
 	}
 	if v.outcome != take {
 		return
 	}
+	since := a.began
+	if v.mode != install.Exact && !o.IsTaken && !a.since.IsZero() && a.since.Before(since) {
+		since = a.since
+	}
 	a.parts[o.Path] = install.Part{
-		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown,
+		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, EditsSince: since,
 		Except: inventory.PathsOf(o.Except...), Shipped: inventory.PathsOf(o.Shipped...), Removed: inventory.PathsOf(o.Removed...),
 	}
 	a.paths.Add(string(o.Path))
 	a.fresh = append(a.fresh, o.Path)
+}
+
+// noteSum adds an offer's version to the history that its item will have.
+func (a *Arrival) noteSum(o Offer) {
+	if o.Sum != "" && !a.partial.Has(string(o.Path)) {
+		a.sums[o.Path] = slices.Concat([]string{o.Sum}, o.Earlier, a.sums[o.Path][:min(len(a.sums[o.Path]), 1)])
+	}
 }
 
 // begin records that a workload's files arrive, and makes the empty directory for their copy.
@@ -81,6 +96,9 @@ func (a *Arrival) begin(r records.Record, o Outline) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.arriving[a.name] = a
+	if _, has := c.state.Since[o.Host]; !has && a.name != aheadName {
+		c.state.Since[o.Host] = time.Now().UTC()
+	}
 	c.state.Arrivals[a.name] = &pending{Migration: r.Migration, Epoch: r.Epoch, Claims: o.Claims, isRestoring: r.Migration == ""}
 	return c.saveLocked()
 }
@@ -158,6 +176,10 @@ func (a *Arrival) addNews(ctx context.Context, text string) error {
 	}
 	for _, o := range news {
 		part, isKnown := a.parts[o.Path]
+		if isKnown && o.IsUpdate {
+			a.noteSum(o)
+			continue
+		}
 		v := verdict{take, part.Mode, part.IsKnown}
 		if !isKnown {
 			var err error
@@ -172,6 +194,7 @@ func (a *Arrival) addNews(ctx context.Context, text string) error {
 
 // Install merges what the last pass has brought.
 func (a *Arrival) Install(ctx context.Context) error {
+	a.touched = a.merge.WithOtherNames(a.touched)
 	if len(a.fresh)+len(a.adjustments) == 0 && !slices.ContainsFunc(a.touched, a.paths.Covers) {
 		a.touched = nil
 		return nil
@@ -210,6 +233,7 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 		}
 		if len(plan.Kept) > kept {
 			delete(a.sums, p)
+			a.partial.Add(string(p))
 		}
 	}
 	a.merge.PlanAdjustments(&plan, a.adjustments)

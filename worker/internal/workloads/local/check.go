@@ -15,6 +15,7 @@ import (
 	"drover/worker/internal/files/install"
 	"drover/worker/internal/files/inventory"
 	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/host/dpkg"
 )
 
 // Check is the value of Finding.Check for local files.
@@ -25,6 +26,14 @@ type comingFiles struct {
 	// equal are as on the source. In present the target may have kept files of its own.
 	equal, present inventory.Paths
 	except         inventory.Paths
+	open           inventory.Paths // Outline.Open
+	packages       dpkg.Files      // the target's
+}
+
+// replacesOpen reports whether the target gets a file that the workload has open, so that it needs no other copy.
+func (c comingFiles) replacesOpen(file string) bool {
+	_, isPackages := c.packages.At(file)
+	return c.open.Has(file) && !isPackages && c.has(file)
 }
 
 // has reports whether the target gets a file as the source has it.
@@ -36,9 +45,9 @@ func (c comingFiles) has(file string) bool {
 	return c.equal.Covers(file) || err != nil
 }
 
-// CheckTarget says what becomes of a workload's local files on this host. comes reports whether a path will be as on
-// the source.
-func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (found []workerapi.Finding, comes func(file string) bool, _ error) {
+// CheckTarget says what becomes of a workload's local files on this host, and takes the open ones that come along from
+// those that the inventory demands. comes reports whether a path will be as on the source.
+func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (found []workerapi.Finding, comes func(file string) bool, _ error) {
 	var coming comingFiles
 	outline, err := ParseOutline(inv.Local)
 	if err != nil {
@@ -46,7 +55,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 	}
 	spec := inv.Spec
 	spec.Name = inv.Workload
-	t, err := c.targetFor(ctx, spec, outline.Host, memberNames(inv), linkPaths(inv.Links))
+	t, err := c.targetFor(ctx, spec, outline.Host, memberNames(*inv), linkPaths(inv.Links))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,7 +90,10 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 	if len(taken) > 0 {
 		found = append(found, workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.Go, Detail: describeTaken(taken, bytes)})
 	}
-	return append(found, checkSandbox(host, inv, coming)...), coming.has, nil
+	if coming.open, coming.packages = inventory.PathsOf(outline.Open...), c.inventory.Packages(); !spec.Traits().OwnRoot {
+		inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !f.Append && !f.Bound && coming.replacesOpen(f.Path) })
+	}
+	return append(found, checkSandbox(host, *inv, coming)...), coming.has, nil
 }
 
 // checkRoom fails unless this host has room for files, and for the copy of them that it keeps until their arrival ends.

@@ -75,7 +75,7 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		return verdict{outcome: take, mode: prevailing(o)}
 	case !h.exists, !h.hasRemoved && len(h.clashes()) == 0 && o.Sum != "":
 		return verdict{outcome: take, mode: install.Add}
-	case !isAsked && (o.IsPackages || o.IsGenerated && h.isGenerated || inventory.IsPackageArea(string(o.Path))):
+	case !isAsked && (o.Class == inventory.Scratch || o.IsPackages || o.IsGenerated && h.isGenerated || inventory.IsPackageArea(string(o.Path))):
 		return verdict{outcome: take, mode: install.Add} // each host has its own settings and state of other software
 	case isAsked && h.user == "" && h.isGenerated:
 		return verdict{outcome: take, mode: install.Replace}
@@ -87,7 +87,7 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 
 // isWantedBesideOthers reports whether an unclaimed item goes to a host that has services of its own.
 func isWantedBesideOthers(o Offer, h holding) bool {
-	return o.Class == inventory.Ordinary && !o.IsClosed && o.Sum != "" && !(o.IsPackages && h.exists && !h.isGenerated)
+	return (o.Class == inventory.Ordinary || o.Class == inventory.Scratch) && !o.IsClosed && o.Sum != "" && !(o.IsPackages && h.exists && !h.isGenerated)
 }
 
 // isMergedFrom reports whether the target has not changed the item since it took an earlier version of the offer.

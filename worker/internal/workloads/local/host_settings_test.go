@@ -1,6 +1,7 @@
 package local
 
 import (
+	"crypto/md5"
 	"fmt"
 	"os"
 	"strings"
@@ -118,5 +119,20 @@ func TestNamesInTheHostsFileMoveByEntry(t *testing.T) {
 			}
 			target.has(hostsFile, c.has+c.gets)
 		})
+	}
+}
+
+func TestAnEditOfAPackagesScriptGoesOnlyToTheSameVersion(t *testing.T) {
+	const program = "\x7fELF"
+	for version, want := range map[string]string{"1": "mended", "2": "2"} {
+		old, fresh := twoHosts(t)
+		for h, text := range map[*host]string{old: "1", fresh: version} {
+			h.installNode(text)
+			h.write("/var/lib/dpkg/info/node.md5sums", fmt.Sprintf("%[1]x  usr/bin/node\n%[1]x  usr/share/node/page\n", md5.Sum([]byte(text))))
+		}
+		old.write("/usr/share/node/page", "mended", "/usr/bin/node", program)
+		old.run("web")
+		old.moveTo("web", fresh)
+		fresh.has("/usr/share/node/page", want, "/usr/bin/node", version)
 	}
 }

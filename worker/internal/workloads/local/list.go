@@ -28,7 +28,7 @@ func (c *Controller) Items(ctx context.Context, q workerapi.LocalQuery) ([]worke
 	}
 	all := s.listClaimed()
 	for _, item := range s.parts(0) {
-		if item.Names > 0 && item.Class != inventory.Scratch {
+		if item.Names > 0 && !inventory.IsDisposable(string(item.Path)) {
 			all = append(all, s.unclaimedItem(item))
 		}
 	}
@@ -37,7 +37,7 @@ func (c *Controller) Items(ctx context.Context, q workerapi.LocalQuery) ([]worke
 			all[i].Fate, all[i].Why = workerapi.Undecided, "it is too large to come along unasked"
 		}
 	}
-	asides, err := c.here.Asides.List()
+	asides, err := c.here.Asides.Sized()
 	for _, aside := range asides {
 		all = append(all, workerapi.LocalItem{
 			Kind: workerapi.LocalFile, Name: aside.Path, Fate: workerapi.Unclaimed, Why: "it was set aside for " + aside.Workload, Bytes: aside.Bytes,
@@ -87,7 +87,7 @@ func (s *sorter) listClaimed() (all []workerapi.LocalItem) {
 			continue
 		}
 		item, _ := s.c.inventory.Item(at, inventory.PathsOf(s.except.Below(at)...))
-		if item.Names == 0 || item.Class == inventory.Identity || item.Class == inventory.Scratch && !s.volumes.Has(at) {
+		if item.Names == 0 || item.Class == inventory.Identity || inventory.IsDisposable(at) && !s.volumes.Has(at) {
 			continue
 		}
 		out := s.describeItem(item, workerapi.Follows)

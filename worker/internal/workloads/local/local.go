@@ -55,8 +55,10 @@ type state struct {
 	Decisions workerapi.LocalDecisions `json:"decisions,omitzero"`
 	Claims    map[string]*claims       `json:"claims,omitempty"` // by workload
 	// History has what is known of each item that has come or gone with a workload.
-	History  map[inventory.Path]history `json:"history,omitempty"`
-	Arrivals map[string]*pending        `json:"arrivals,omitempty"` // by workload
+	History map[inventory.Path]history `json:"history,omitempty"`
+	// Since has, by host, when files of a workload first came from there.
+	Since    map[string]time.Time `json:"since,omitempty"`
+	Arrivals map[string]*pending  `json:"arrivals,omitempty"` // by workload
 }
 
 // ownOrigin is no host's name.
@@ -115,6 +117,7 @@ func (c *Controller) Load() error {
 	}
 	c.state.Claims = orEmpty(c.state.Claims)
 	c.state.History = orEmpty(c.state.History)
+	c.state.Since = orEmpty(c.state.Since)
 	c.state.Arrivals = orEmpty(c.state.Arrivals)
 	c.inventory = inventory.Open(inventory.Config{Root: c.root, Hidden: c.here.Hidden, OnUse: c.uses.note, Log: c.here.Log})
 	return nil

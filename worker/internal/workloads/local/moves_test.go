@@ -366,3 +366,54 @@ func TestTheListGivesEachItemAFateAndASumThatOtherHostsConfirm(t *testing.T) {
 		t.Errorf("the items, and whether the other host has them: %q", got)
 	}
 }
+
+// A job that has come with the first service goes on writing, while the source offers its last version to the next.
+func TestALaterMoveDoesNotBringAnOlderVersionBack(t *testing.T) {
+	for name, between := range map[string]func(old *host){
+		"the source's is as it left": func(*host) {},
+		"the source's has changed":   func(old *host) { old.write("/home/ann/digest", "1 2 x") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, fresh := twoHosts(t)
+			old.write("/home/ann/digest", "1")
+			old.run("notes")
+			old.run("web")
+			m, err := old.begin("notes", fresh)
+			old.must(err)
+			m.pass(mirror.Running)
+			old.write("/home/ann/digest", "1 2")
+			m.commit()
+			between(old)
+			time.Sleep(20 * time.Millisecond) // the kernel's clock for files is coarse
+			fresh.write("/home/ann/digest", "1 2 3")
+			old.moveTo("web", fresh)
+			fresh.has("/home/ann/digest", "1 2 3")
+		})
+	}
+}
+
+func TestSmallLogsAndTemporaryFilesComeAlongAndLargeOnesAreListed(t *testing.T) {
+	old, fresh := twoHosts(t)
+	old.write("/var/log/billing.log", "x", "/var/tmp/drafts/1", "x", "/var/log/syslog", "x", "/var/log/huge.log", strings.Repeat("x", mostScratchBytes+1))
+	old.run("web")
+	old.moveTo("web", fresh)
+	fresh.has("/var/log/billing.log", "x", "/var/tmp/drafts/1", "x", "/var/log/syslog", missing, "/var/log/huge.log", missing)
+	items, err := old.Items(t.Context(), workerapi.LocalQuery{})
+	if err != nil || !slices.ContainsFunc(items, func(item workerapi.LocalItem) bool { return item.Name == "/var/log/huge.log" }) {
+		t.Errorf("the host lists %+v: %v", items, err)
+	}
+}
+
+func TestAChangeThroughAnotherHardLinkIsSeen(t *testing.T) {
+	old, fresh := twoHosts(t)
+	old.write("/opt/a/file", "1", "/data/b/other", "x")
+	old.must(os.Link(old.root+"/opt/a/file", old.root+"/data/b/file"))
+	old.run("web")
+	old.write("/opt/a/file", "22")
+	m, err := old.begin("web", fresh)
+	old.must(err)
+	m.pass(mirror.Running)
+	old.write("/opt/a/file", "333")
+	m.commit()
+	fresh.has("/opt/a/file", "333", "/data/b/file", "333")
+}

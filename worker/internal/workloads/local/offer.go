@@ -21,6 +21,9 @@ type Outline struct {
 	Claims claims        `json:"claims,omitzero"`
 
 	Adjustments []inventory.Adjustment `json:"adjustments,omitempty"`
+	Patches     inventory.Patches      `json:"patches,omitempty"`
+	// Open are the offered files that the workload has open or mapped. Only an inventory has them.
+	Open []inventory.Path `json:"open,omitempty"`
 	// HostNames are those of the hosts file. TakesNames says that an operator has asked for them.
 	HostNames  hostNames `json:"host_names,omitempty"`
 	TakesNames bool      `json:"takes_names,omitempty"`
@@ -43,6 +46,8 @@ type Offer struct {
 
 	// IsGone says that the host had it once, and has nothing there now.
 	IsGone bool `json:"gone,omitempty"`
+	// IsUpdate says that only its files have changed since it was last offered in this move.
+	IsUpdate bool `json:"update,omitempty"`
 	// IsClosed says that none of the workload's users could read it.
 	IsClosed bool `json:"closed,omitempty"`
 	// IsUndecided says that it is too large to come along unasked, and IsTaken that an operator has asked for it.

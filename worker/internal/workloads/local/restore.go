@@ -37,7 +37,7 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 		return nil, err
 	}
 	a := c.newArrival(t, outline)
-	a.merge.EditsSince = outline.Time
+	a.began = outline.Time
 	for _, o := range outline.Offers {
 		v, err := t.judge(o)
 		if v.outcome == conflict || v.mode == install.Match {

@@ -137,7 +137,8 @@ func (s *Sender) sort(ctx context.Context) (outline Outline, err error) {
 	return outline, errs.Wrap(err, "list the local files of service %s", s.subject.spec.Name)
 }
 
-// pick adds an offer to the passes, or replaces the one of its path.
+// pick adds an offer to the passes, or replaces the one of its path. The target learns its sum, so that it knows this
+// version when a later move offers it again.
 func (s *Sender) pick(o Offer) {
 	was, isPicked := s.picked[o.Path]
 	s.picked[o.Path] = o
@@ -146,7 +147,8 @@ func (s *Sender) pick(o Offer) {
 		s.except[o.Path] = inventory.PathsOf(o.Except...)
 		s.repicked.Add(string(o.Path))
 	}
-	if !isPicked || !slices.Equal(was.Except, o.Except) || !slices.Equal(was.Shipped, o.Shipped) || !slices.Equal(was.Removed, o.Removed) {
+	o.IsUpdate = isPicked && slices.Equal(was.Except, o.Except) && slices.Equal(was.Shipped, o.Shipped) && slices.Equal(was.Removed, o.Removed)
+	if !o.IsUpdate || o.Sum != was.Sum {
 		s.news = append(s.news, o)
 	}
 }
@@ -256,7 +258,7 @@ func (s *Sender) pickChanges() {
 		return s.declined.Has(string(o.Path)) || o.IsUndecided && !isPicked
 	})
 	for i, o := range offers {
-		if _, isPicked := s.picked[o.Path]; !isPicked && !s.stores {
+		if !s.stores {
 			s.sorter.describe(offers[i : i+1])
 			offers[i].Earlier = append(offers[i].Earlier, s.equal[o.Path])
 		}

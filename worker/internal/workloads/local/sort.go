@@ -26,6 +26,12 @@ const (
 	mostNames = 200_000
 )
 
+// An unclaimed log, cache or temporary file comes along up to these limits. Each of its changes may lengthen a pause.
+const (
+	mostScratchBytes = 16 << 20
+	mostScratchNames = 2_000
+)
+
 // subject is the tree for which items are sorted. The zero subject has no claims.
 type subject struct {
 	spec   workload.Spec // with its detected volumes
@@ -317,7 +323,9 @@ func (s *sorter) mayOffer(o Offer) bool {
 	case inventory.Access:
 		return s.start.Covers(string(o.Path))
 	case inventory.Scratch:
-		return o.Claim != unclaimed
+		if o.Claim == unclaimed && (mounts.Below("/tmp", string(o.Path)) || o.Bytes > mostScratchBytes || o.Names > mostScratchNames) {
+			return false
+		}
 	}
 	return o.Claim != unclaimed || s.ownerOf(o.Item) == ""
 }

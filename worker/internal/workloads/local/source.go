@@ -25,7 +25,7 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 	}
 	generation := c.inventory.Generation()
 	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.ReadNames(c.root), Claims: s.own}
-	o.HostNames, o.TakesNames = s.hostNames(), s.decided.Has(hostsFile)
+	o.HostNames, o.TakesNames, o.Patches = s.hostNames(), s.decided.Has(hostsFile), c.inventory.Patches()
 	if !s.ownsRoot {
 		o.Adjustments = c.inventory.Adjustments(s.except)
 	}
@@ -48,8 +48,14 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 		return nil, inventory.Paths{}, err
 	}
 	o.Names, o.Claims, o.Adjustments = install.Names{}, claims{}, nil // only a move needs them
+	offered := o.Paths()
+	for _, f := range inv.Files {
+		if offered.Covers(f.Path) && c.inventory.IsLocal(f.Path) {
+			o.Open = append(o.Open, inventory.Path(f.Path))
+		}
+	}
 	inv.Local, err = json.Marshal(o)
-	return s.ties(inv.Host), o.Paths(), err
+	return s.ties(inv.Host), offered, err
 }
 
 // noteOpen adds the files that a tree has open or mapped to its claims. It may have opened them before the watch began.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"drover/internal/errs"
 	"drover/internal/linux/fstab"
@@ -21,6 +22,7 @@ type target struct {
 	spec          workload.Spec
 	from          string
 	isReplacement bool
+	since         time.Time // see state.Since
 
 	histories map[inventory.Path]history
 	// users has, by path, a service of this host that uses it and has not come from the same host. ofVolumes has those with
@@ -72,7 +74,7 @@ func (c *Controller) targetFor(ctx context.Context, spec workload.Spec, from str
 			}
 		}
 	}
-	t.histories = c.state.History
+	t.histories, t.since = c.state.History, c.state.Since[from]
 	for _, at := range c.state.Decisions.Stay {
 		t.untouchable.Add(at)
 	}
