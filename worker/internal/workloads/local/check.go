@@ -69,7 +69,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 			if v.outcome == conflict || v.outcome == undecided {
 				open = append(open, o.Path)
 			}
-			found = append(found, refused(host, refusal))
+			found = append(found, needsDecision(host, string(o.Path), refusal))
 		case v.outcome == take && !o.IsGone:
 			taken, bytes = append(taken, o), bytes+o.Bytes
 		case v.outcome != equal:
@@ -82,7 +82,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 		found = append(found, refused(host, all))
 	}
 	if _, refusal := t.missingNames(outline); refusal != nil {
-		found = append(found, refused(host, refusal))
+		found = append(found, needsDecision(host, hostsFile, refusal))
 	}
 	if refusal := c.checkRoom(bytes); refusal != nil {
 		found = append(found, refused(host, refusal))
@@ -105,6 +105,14 @@ func (c *Controller) checkRoom(bytes int64) error {
 	return nil
 }
 
+// needsDecision refuses moves and a first protection. Of a later one, health says that its points are incomplete.
+func needsDecision(host, at string, why error) workerapi.Finding {
+	f := refused(host, why)
+	f.InPoints, f.Decision = false, "stays:"+at
+	return f
+}
+
+// refused refuses only moves.
 func refused(host string, why error) workerapi.Finding {
 	return workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.NoGo, Detail: why.Error(), Mend: errs.NextOf(why), InPoints: true}
 }
