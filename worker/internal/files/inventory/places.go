@@ -167,7 +167,7 @@ func ClassOf(file string) Class {
 // isOwnName reports whether a name in a file's path is that of a host's own file, wherever it lies.
 func isOwnName(file, name string) bool {
 	switch {
-	case name == "lost+found", strings.Contains(name, ".drover-"):
+	case name == "lost+found", strings.Contains(name, ".drover-"), strings.HasSuffix(name, ".moved.away"):
 		return true
 	case name == "__pycache__", strings.HasSuffix(name, ".cache"):
 		return IsPackageArea(file)

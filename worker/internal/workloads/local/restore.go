@@ -86,7 +86,7 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 		return nil, done, errs.Wrap(err, "restore the local files of service %s", r.Spec.Name)
 	}
 	if len(a.kept) > 0 {
-		notes = append(notes, "this host keeps its own "+some(a.kept)+"; `drover points cp SERVICE:PATH DESTINATION` fetches the saved ones from a restore point")
+		notes = append(notes, "this host keeps its own "+some(a.kept)+"; a restore point has the saved ones: `drover points cp "+r.Spec.Name+":/PATH .`")
 	}
 	return notes, done, nil
 }

@@ -1,8 +1,10 @@
 package servers
 
 import (
+	"strings"
 	"testing"
 
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/state/records"
@@ -45,6 +47,15 @@ func TestAClientIsBarredOnlyFromAServerThatIsElsewhere(t *testing.T) {
 		}
 		if got := barred(client, []workerapi.LocalServer{c.server}, c.with, all, c.host); (len(got) > 0) != c.isBarred {
 			t.Errorf("%s: barred are %v", name, got)
+		}
+	}
+}
+
+func TestHealthSaysIfAKernelCannotBarAClient(t *testing.T) {
+	for at, isBarred := range map[string]bool{"127.0.0.1:6379": true, "/run/db.sock": false} {
+		p := problemOf(workload.Spec{Name: "app"}, workerapi.LocalServer{At: at, Workload: "db"}, false)
+		if p.Code != reason.ServerElsewhere || strings.Contains(p.Text, "are refused") != isBarred {
+			t.Errorf("of %s it says %+v", at, p)
 		}
 	}
 }
