@@ -42,13 +42,6 @@ func neededAccounts(t accounts.Table, u Uses) (users, groups []workerapi.Account
 	return users, groups
 }
 
-func idsOf(all []workerapi.Account) (ids []int) {
-	for _, a := range all {
-		ids = append(ids, a.ID)
-	}
-	return ids
-}
-
 // tableOf returns the accounts that needs name. A host of protocol.Previous tells no more.
 func tableOf(needs []workerapi.Needs) (t accounts.Table) {
 	for _, n := range needs {

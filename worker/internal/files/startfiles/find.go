@@ -67,16 +67,6 @@ func ScriptOf(command []string) string {
 	return ""
 }
 
-func (h Host) hasEntries(dir string) bool {
-	d, err := os.OpenFile(h.Root+dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if err != nil {
-		return false
-	}
-	defer d.Close()
-	_, err = d.Readdirnames(1)
-	return err == nil
-}
-
 // Named returns the absolute paths that occur in a text.
 func Named(text string) (paths []string) {
 	if !strings.Contains(text, "/") {

@@ -295,8 +295,7 @@ func (c *Controller) Conclude(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	ended, staying, _ := c.outcomes()
-	if len(ended) == 0 {
+	if ended, _, _ := c.outcomes(); len(ended) == 0 {
 		return nil
 	}
 	c.installing.Lock()

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
@@ -25,7 +24,7 @@ func (h *host) installNode(text string) {
 	h.must(os.Chmod(h.root+"/usr/bin/node", 0o755))
 	h.must(os.MkdirAll(h.root+"/var/lib/node", 0o755))
 	h.write("/var/lib/dpkg/info/node.list", "/usr\n/usr/bin\n/usr/bin/node\n/usr/share\n/usr/share/node\n/usr/share/node/page\n/var\n/var/lib\n/var/lib/node\n")
-	time.Sleep(20 * time.Millisecond) // the kernel's clock for files is coarse
+	h.awaitLaterTimes()
 }
 
 func TestAttributesOfPackagesFilesMoveWithoutTheirContent(t *testing.T) {

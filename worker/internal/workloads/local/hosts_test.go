@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -76,6 +77,17 @@ func (h *host) write(pairs ...string) {
 	}
 }
 
+// awaitLaterTimes returns when a file that is written gets a later time than the present. The kernel's clock for files is coarse.
+func (h *host) awaitLaterTimes() {
+	probe, now := filepath.Join(h.here.Store.Dir(), "probe"), time.Now()
+	for {
+		h.must(os.WriteFile(probe, []byte("x"), 0o600))
+		if info, err := os.Stat(probe); err != nil || info.ModTime().After(now) {
+			return
+		}
+	}
+}
+
 // missing is the text of a file that is not there.
 const missing = "(missing)"
 
@@ -98,8 +110,8 @@ func contentsOf(dir string) map[string]string {
 	all := map[string]string{}
 	_ = filepath.WalkDir(dir, func(at string, _ fs.DirEntry, _ error) error {
 		var st unix.Stat_t
-		if at == dir || unix.Lstat(at, &st) != nil {
-			return nil
+		if err := unix.Lstat(at, &st); at == dir || err != nil {
+			return err
 		}
 		a, _ := mirror.AttributesAt(unix.AT_FDCWD, at, &st)
 		text := []byte{}

@@ -384,7 +384,7 @@ func TestALaterMoveDoesNotBringAnOlderVersionBack(t *testing.T) {
 			old.write("/home/ann/digest", "1 2")
 			m.commit()
 			between(old)
-			time.Sleep(20 * time.Millisecond) // the kernel's clock for files is coarse
+			fresh.awaitLaterTimes()
 			fresh.write("/home/ann/digest", "1 2 3")
 			old.moveTo("web", fresh)
 			fresh.has("/home/ann/digest", "1 2 3")

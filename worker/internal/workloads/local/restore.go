@@ -12,7 +12,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/install"
-	"drover/worker/internal/files/inventory"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/state/records"
 )
@@ -116,7 +115,7 @@ func (c *Controller) ForDrill(ctx context.Context, spec workload.Spec, members [
 	}
 	return func(view string) {
 		a.merge.Root = view
-		for _, p := range slices.SortedFunc(slices.Values(a.fresh), func(a, b inventory.Path) int { return cmp.Compare(a, b) }) {
+		for _, p := range slices.Sorted(slices.Values(a.fresh)) {
 			var plan install.Plan
 			if err := cmp.Or(a.merge.Plan(ctx, &plan, a.parts[p], nil), a.merge.Apply(ctx, plan.Changes)); err != nil {
 				c.here.Log.Warn("a drill's copy lacks local files", "workload", spec.Name, "path", p, "error", err) // its probes decide
