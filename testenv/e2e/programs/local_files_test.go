@@ -69,8 +69,12 @@ func hasDeskFiles(t *testing.T, m *cluster.Member, want string) {
 func TestFilesThatNobodyHasTouchedMoveAlong(t *testing.T) {
 	s := startDesk(t)
 	want := on(t, s.Alpha, deskFiles)
+	askDesk(t, s.Alpha, `globals().update(program=open("/usr/local/bin/helper"))`)
 	s.Move(t, "desk", "beta")
 	hasDeskFiles(t, s.Beta, want)
+	if got := askDesk(t, s.Beta, `os.path.samefile(program.fileno(), program.name)`); got != "True" {
+		t.Errorf("it has another copy of a program open than its path has: %s", got)
+	}
 
 	t.Log("changes and removals come back with it")
 	askDesk(t, s.Beta, `sql("insert into t values (2)"), os.remove("/var/www/html/uploads/2026/a.jpg"), open("/data/new", "w").write("x")`)

@@ -156,6 +156,15 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
 		h.attached.OnStartFiles, h.attached.HasHadOthers = h.local.NoteStart, h.local.HasHadOthers
 		h.attached.Accounts().HostName = cfg.Host
+		if cfg.Wants != nil {
+			h.here.Wants = func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
+				inv, err := h.local.WithoutComing(ctx, inv)
+				if err != nil {
+					return nil, err
+				}
+				return cfg.Wants(ctx, inv)
+			}
+		}
 	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
 	h.services = &services.Controller{

@@ -96,6 +96,19 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 	return append(found, checkSandbox(host, *inv, coming)...), coming.has, nil
 }
 
+// WithoutComing returns an inventory without the programs that come along as local files, and so need no copies.
+func (c *Controller) WithoutComing(ctx context.Context, inv workerapi.Inventory) (workerapi.Inventory, error) {
+	if c == nil || len(inv.Local) == 0 {
+		return inv, nil
+	}
+	outline, err := ParseOutline(inv.Local)
+	open := inventory.PathsOf(outline.Open...)
+	if err == nil && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return (f.Program || f.Lent) && open.Has(f.Path) }) {
+		_, _, err = c.CheckTarget(ctx, c.host, &inv)
+	}
+	return inv, err
+}
+
 // checkRoom fails unless this host has room for files, and for the copy of them that it keeps until their arrival ends.
 func (c *Controller) checkRoom(bytes int64) error {
 	if free, err := files.FreeAt(c.here.Store.Dir()); err == nil && bytes > free/2 {

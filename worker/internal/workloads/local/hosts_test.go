@@ -55,7 +55,7 @@ func newHost(t failer, name string) *host {
 // restart makes a new Controller on the same files.
 func (h *host) restart() {
 	c := New(h.host, h.here, func(context.Context) ([]workerapi.Service, error) { return h.unmanaged, nil })
-	c.root = h.root
+	c.root, c.servicesLast = h.root, 0
 	h.must(c.Load())
 	h.t.Cleanup(c.inventory.Close)
 	h.Controller = c

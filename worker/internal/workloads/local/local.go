@@ -35,6 +35,9 @@ type Controller struct {
 	// unmanaged lists the services of this host that are no workloads.
 	unmanaged func(context.Context) ([]workerapi.Service, error)
 
+	// servicesLast is how long a target goes by a list of those. Each member of a set asks several times.
+	servicesLast time.Duration
+
 	uses      uses
 	undecided atomic.Pointer[[]string]
 
@@ -94,7 +97,7 @@ func (h history) withSums(recent ...string) history {
 
 // New returns the Controller of a host.
 func New(host string, here *resources.Host, unmanaged func(context.Context) ([]workerapi.Service, error)) *Controller {
-	return &Controller{host: host, here: here, unmanaged: unmanaged, arriving: map[string]*Arrival{}}
+	return &Controller{host: host, here: here, unmanaged: unmanaged, servicesLast: 3 * time.Second, arriving: map[string]*Arrival{}}
 }
 
 // Load reads the stored state. It is called before any other method. Nothing is listed or watched until somebody needs that.

@@ -41,7 +41,7 @@ func (c *Controller) targetFor(ctx context.Context, spec workload.Spec, from str
 	if err := c.Conclude(ctx); err != nil {
 		return nil, err
 	}
-	services, err := c.unmanagedServices(ctx, 0)
+	services, err := c.unmanagedServices(ctx, c.servicesLast)
 	if err != nil {
 		return nil, err
 	}
