@@ -33,14 +33,15 @@ type Inventory struct {
 
 	renewing sync.Mutex // is held while the packages or the mounts are read anew
 
-	mu         sync.Mutex
-	top        *dir
-	byHandle   map[handle][]*dir // several if a directory is mounted twice
-	muted      []*dir            // those that do not report all opened files
-	polled     int               // the sum of all directories' field of that name
-	rules      *rules
-	generation Generation
-	sums       map[string]cachedSum
+	mu          sync.Mutex
+	top         *dir
+	byHandle    map[handle][]*dir // several if a directory is mounted twice
+	muted       []*dir            // those that do not report all opened files
+	polled      int               // the sum of all directories' field of that name
+	checkpoints map[*dir]bool
+	rules       *rules
+	generation  Generation
+	sums        map[string]cachedSum
 }
 
 // Generation counts the changes that an Inventory has found.
@@ -57,7 +58,7 @@ type rules struct {
 
 // Open returns an inventory that has listed nothing yet. Until Run is called, it gets events only when it is asked.
 func Open(cfg Config) *Inventory {
-	inv := &Inventory{cfg: cfg, top: &dir{path: "/"}, byHandle: map[handle][]*dir{}, sums: map[string]cachedSum{}}
+	inv := &Inventory{cfg: cfg, top: &dir{path: "/"}, byHandle: map[handle][]*dir{}, checkpoints: map[*dir]bool{}, sums: map[string]cachedSum{}}
 	inv.top.markStale()
 	var err error
 	if inv.watch, err = openWatch(); err != nil {

@@ -182,6 +182,16 @@ func (inv *Inventory) IsLocal(at string) bool {
 	return parent != nil && ClassOf(at) != Identity && !inv.isShippedLocked(parent, at)
 }
 
+// Checkpoints returns the directories that hold drover's checkpoints.
+func (inv *Inventory) Checkpoints() (all Paths) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	for d := range inv.checkpoints {
+		all.Add(d.path)
+	}
+	return all
+}
+
 // IsForeign reports whether a path is on a file system that is none of the host's own disks, or is hidden.
 func (inv *Inventory) IsForeign(at string) bool {
 	inv.mu.Lock()

@@ -18,6 +18,7 @@ import (
 // listing is what one look at a directory has found.
 type listing struct {
 	isMarked          bool
+	isCheckpoint      bool
 	dirs              map[string]unix.Stat_t
 	own               tally
 	files             map[string]file
@@ -27,6 +28,9 @@ type listing struct {
 	// linked is the number of its names if a local file in it has others, and else 0.
 	linked int
 }
+
+// checkpointMark is in the directory of each of drover's checkpoints.
+const checkpointMark = "drover-manifest.json"
 
 // coarsest is more than the coarsest timestamp that a kernel gives. A file that has changed more recently may change again
 // without a trace in its times.
@@ -83,6 +87,7 @@ func (inv *Inventory) read(d *dir, rules *rules) (l listing, _ error) {
 
 	names, err := opened.Readdirnames(-1)
 	isIdentity, isShared := identityIn(d.path), IsShared(d.path)
+	l.isCheckpoint = !isShared && slices.Contains(names, checkpointMark)
 	recent := time.Now().Add(-coarsest).UnixNano()
 	for _, name := range names {
 		at := path.Join(d.path, name)
@@ -173,6 +178,9 @@ func hashOf(name string, numbers ...uint64) uint64 {
 
 // takeLocked puts a listing into the tree.
 func (inv *Inventory) takeLocked(d *dir, l listing, rules *rules) {
+	if delete(inv.checkpoints, d); l.isCheckpoint {
+		inv.checkpoints[d] = true
+	}
 	isChanged := l.version != d.version || l.own.sum != d.own.sum
 	if isChanged {
 		inv.generation++
@@ -216,6 +224,7 @@ func (inv *Inventory) takeLocked(d *dir, l listing, rules *rules) {
 func (inv *Inventory) forgetLocked(d *dir) {
 	inv.setHandleLocked(d, "")
 	inv.pollLocked(d, 0)
+	delete(inv.checkpoints, d)
 	for _, below := range d.dirs {
 		inv.forgetLocked(below)
 	}

@@ -32,6 +32,11 @@ func (c *Controller) Items(ctx context.Context, q workerapi.LocalQuery) ([]worke
 			all = append(all, s.unclaimedItem(item))
 		}
 	}
+	for _, p := range s.checkpoints().All() {
+		item, _ := c.inventory.Item(string(p), inventory.Paths{})
+		all = append(all, s.describeItem(item, workerapi.Unclaimed))
+		all[len(all)-1].Why = "it is a checkpoint, and so is not copied unasked"
+	}
 	for _, o := range s.offers(0) {
 		if i := slices.IndexFunc(all, func(item workerapi.LocalItem) bool { return o.IsUndecided && item.Name == string(o.Path) }); i >= 0 {
 			all[i].Fate, all[i].Why = workerapi.Undecided, "it is too large to come along unasked"

@@ -417,3 +417,15 @@ func TestAChangeThroughAnotherHardLinkIsSeen(t *testing.T) {
 	m.commit()
 	fresh.has("/opt/a/file", "333", "/data/b/file", "333")
 }
+
+func TestACheckpointIsListedAndNotCopied(t *testing.T) {
+	old, fresh := twoHosts(t)
+	old.write("/root/saved/monday/drover-manifest.json", "{}", "/root/saved/notes", "x")
+	old.run("web")
+	old.moveTo("web", fresh)
+	fresh.has("/root/saved/monday/drover-manifest.json", missing, "/root/saved/notes", "x")
+	items, err := old.Items(t.Context(), workerapi.LocalQuery{})
+	if err != nil || !slices.ContainsFunc(items, func(item workerapi.LocalItem) bool { return item.Name == "/root/saved/monday" }) {
+		t.Errorf("the host lists %+v: %v", items, err)
+	}
+}

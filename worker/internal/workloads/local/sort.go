@@ -255,6 +255,13 @@ func (s *sorter) ownerOf(item inventory.Item) string {
 	return ""
 }
 
+// checkpoints returns those that nobody has decided about. They have local files themselves, so each would hold all earlier ones.
+func (s *sorter) checkpoints() inventory.Paths {
+	return inventory.PathsOf(slices.DeleteFunc(s.c.inventory.Checkpoints().All(), func(p inventory.Path) bool {
+		return s.decided.Covers(string(p)) || s.except.Covers(string(p))
+	})...)
+}
+
 // parts returns the items that have changed after a generation. A path in one is an item of its own if the subject
 // changes it or has its settings there, or an operator has decided about it.
 func (s *sorter) parts(since inventory.Generation) []inventory.Item {
@@ -266,7 +273,7 @@ func (s *sorter) parts(since inventory.Generation) []inventory.Item {
 			inner.Add(at)
 		}
 	}
-	except := s.except.With(inner)
+	except := s.except.With(inner, s.checkpoints())
 	items := s.c.inventory.Items(since, except)
 	for _, p := range inner.All() {
 		if !s.c.inventory.ChangedSince(string(p), since) {

@@ -31,7 +31,7 @@ type target struct {
 	used             inventory.Paths
 	// untouchable are the volumes of all workloads, and the paths that an operator has decided to stay.
 	untouchable inventory.Paths
-	// theirs are those among them that belong to the workload, or to others from its host.
+	// theirs are those among them that belong to the workload, or to others from its host, and this host's checkpoints.
 	theirs inventory.Paths
 }
 
@@ -81,7 +81,10 @@ func (c *Controller) targetFor(ctx context.Context, spec workload.Spec, from str
 	c.mu.Unlock()
 
 	t.untouchable = t.untouchable.With(t.theirs)
-	return t, c.inventory.Refresh(ctx, t.untouchable)
+	err = c.inventory.Refresh(ctx, t.untouchable)
+	t.theirs = t.theirs.With(c.inventory.Checkpoints())
+	t.untouchable = t.untouchable.With(t.theirs)
+	return t, err
 }
 
 func (t *target) addVolumes(spec workload.Spec, isKin bool) {
