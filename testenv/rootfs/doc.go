@@ -27,6 +27,8 @@
 //   - bare: takes away redis, nginx, PostgreSQL, Python and cron, with their users; apt finds them and site in a local
 //     folder.
 //   - lamp: Apache, php-fpm and MariaDB.
+//   - web-server: Apache with PHP, WordPress, MariaDB, postfix, dovecot and bind9. file-server: Samba and its client.
+//   - web-server-offered, file-server-offered: the same packages, not installed; apt finds them in a local folder.
 //   - bird: BIRD 2.
 //   - ufw, firewalld: that firewall with Debian's defaults, in place of nftables.service; starts only under --systemd,
 //     and you have to open it (docs/network.md).

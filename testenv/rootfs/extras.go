@@ -42,6 +42,8 @@ var extras = []extra{
 	{name: Site, packages: sitePackages},
 	{name: "lamp", packages: []string{"apache2", "php-fpm", "php-mysql", "mariadb-server"}},
 	{name: "bird", packages: []string{"bird2"}},
+	{name: WebServer, packages: webServerPackages},
+	{name: FileServer, packages: fileServerPackages},
 	{name: "ufw", packages: []string{"ufw"}, args: []string{`--customize-hook=sed -i s/^ENABLED=no/ENABLED=yes/ "$1/etc/ufw/ufw.conf"`}},
 	{name: "firewalld", packages: []string{"firewalld"}},
 	{name: StressNG, packages: []string{"stress-ng"}},
@@ -51,7 +53,10 @@ var extras = []extra{
 	{name: Patches, packages: []string{"apt"}, args: patchesArgs()},
 	// This one comes late, so that hosts with and without it share all other layers.
 	{name: NewerCRIU, packages: []string{"criu", "libcompel1"}, suite: newerCRIUSuite, args: newerCRIUArgs, check: checkNewerCRIU},
-	{name: Bare, packages: []string{"apt"}, args: bareArgs()}, // last, because it leaves apt without a mirror
+	// These come last, because each leaves apt without a mirror.
+	offering(WebServerOffered, webServerPackages),
+	offering(FileServerOffered, fileServerPackages),
+	{name: Bare, packages: []string{"apt"}, args: bareArgs()},
 }
 
 // WithEnv names extras that all hosts get besides their own, separated by spaces.

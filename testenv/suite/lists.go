@@ -106,6 +106,11 @@ var slowTests = testList{
 		"TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired",
 	},
 	"testenv/e2e/races": {"TestAClusterDoesManyThingsAtOnceWithoutARace"},
+	"testenv/e2e/servers": {
+		"TestAServerWithApplicationsInOptAndInHomes",
+		"TestAServerWithSambaAndCompose",
+		"TestAServerWithWebMailAndDNS",
+	},
 	"testenv/e2e/site": {
 		"TestABareHostIsPreparedForASite",
 		"TestTheManualLeadsASiteToABareHost",
