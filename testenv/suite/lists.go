@@ -107,6 +107,7 @@ var slowTests = testList{
 	},
 	"testenv/e2e/races": {"TestAClusterDoesManyThingsAtOnceWithoutARace"},
 	"testenv/e2e/servers": {
+		"TestAProgramFindsDrawnData",
 		"TestAServerWithApplicationsInOptAndInHomes",
 		"TestAServerWithSambaAndCompose",
 		"TestAServerWithWebMailAndDNS",

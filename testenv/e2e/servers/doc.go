@@ -20,5 +20,10 @@
 // only if it is on its own list of a host's identity, or if drover list local has reported it as needing a decision. A
 // file that was removed on the source, and that a package's script makes again, must be listed as only on the target.
 //
+// # Drawn data
+//
+// TestAProgramFindsDrawnData puts data of drawn shapes at drawn paths, and lets testdata/drawn.py reach it in drawn ways.
+// The program's plan is encoded, so that no setting names a path. Its oracle is the same program on the source.
+//
 // Start with servers_test.go.
 package servers
