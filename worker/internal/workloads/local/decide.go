@@ -14,6 +14,8 @@ type holding struct {
 	shape       uint64
 	isGenerated bool
 	history     history
+	// isUntouched says that nobody has changed it since the workload left this host.
+	isUntouched bool
 	// hasRemoved says that it has one of the offer's Removed files.
 	hasRemoved bool
 	// user is a service of the target that uses it, and has not come from the offer's host, or "". With isVolume it is in
@@ -73,6 +75,8 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		return verdict{take, install.Exact, true}
 	case o.IsTaken, h.user == "" && (isReplacement || o.Claim == owned || h.isMergedFrom(o)):
 		return verdict{outcome: take, mode: prevailing(o)}
+	case h.user == "" && h.isUntouched && h.isAncestorOf(o): // its sum was that of other parts, such as without a new volume
+		return verdict{outcome: take, mode: install.Replace}
 	case !h.exists, !h.hasRemoved && len(h.clashes()) == 0 && o.Sum != "":
 		return verdict{outcome: take, mode: install.Add}
 	case !isAsked && (o.Class == inventory.Scratch || o.IsPackages || o.IsGenerated && h.isGenerated || inventory.IsPackageArea(string(o.Path))):
@@ -93,6 +97,11 @@ func isWantedBesideOthers(o Offer, h holding) bool {
 // isMergedFrom reports whether the target has not changed the item since it took an earlier version of the offer.
 func (h holding) isMergedFrom(o Offer) bool {
 	return h.sum != "" && h.sum == h.history.Merged && slices.Contains(o.Earlier, h.history.Sums[0])
+}
+
+// isAncestorOf reports whether an offer comes from a version that has gone from the target.
+func (h holding) isAncestorOf(o Offer) bool {
+	return slices.ContainsFunc(h.history.Sums, func(sum string) bool { return slices.Contains(o.Earlier, sum) })
 }
 
 // prevailing returns the mode in which an offer replaces the target's files.

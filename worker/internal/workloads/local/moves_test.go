@@ -429,3 +429,14 @@ func TestACheckpointIsListedAndNotCopied(t *testing.T) {
 		t.Errorf("the host lists %+v: %v", items, err)
 	}
 }
+
+func TestAMoveBackKnowsAnItemOfWhichAPartHasBecomeAnothers(t *testing.T) {
+	old, fresh := twoHosts(t)
+	old.write("/data/a/page", "1", "/data/b/rows", "1")
+	old.run("web")
+	old.moveTo("web", fresh)
+	fresh.run("db", "/data/b")
+	fresh.write("/data/a/page", "2")
+	fresh.moveTo("web", old)
+	old.has("/data/a/page", "2", "/data/b/rows", "1")
+}

@@ -23,6 +23,7 @@ type target struct {
 	from          string
 	isReplacement bool
 	since         time.Time // see state.Since
+	left          time.Time // when the workload went from this host, or zero
 
 	histories map[inventory.Path]history
 	// users has, by path, a service of this host that uses it and has not come from the same host. ofVolumes has those with
@@ -75,6 +76,9 @@ func (c *Controller) targetFor(ctx context.Context, spec workload.Spec, from str
 		}
 	}
 	t.histories, t.since = c.state.History, c.state.Since[from]
+	if cl := c.state.Claims[spec.Name]; cl != nil {
+		t.left = cl.Left
+	}
 	for _, at := range c.state.Decisions.Stay {
 		t.untouchable.Add(at)
 	}
@@ -135,7 +139,7 @@ func (t *target) holding(o Offer) holding {
 	h.exists = err == nil
 	item, _ := has.Item(at, t.exceptIn(o))
 	h.sum, _ = has.Sum(item)
-	h.shape = item.Shape
+	h.shape, h.isUntouched = item.Shape, h.exists && item.Touched.Before(t.left)
 	h.isGenerated = item.IsGenerated || item.Files == 0
 	h.hasRemoved = slices.ContainsFunc(o.Removed, func(p inventory.Path) bool {
 		_, err := os.Lstat(t.c.root + string(p))
