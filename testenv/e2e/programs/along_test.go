@@ -147,6 +147,7 @@ head -c 4000000 /dev/urandom | split -b 20000 - many/`
 // rootComesAlong moves a tree to a host that does not have its --rootfs.
 func rootComesAlong(t *testing.T, s *fixture.Cluster) {
 	on(t, s.Alpha, smallRoot)
+	on(t, s.Beta, "rm -rf /srv/root") // an earlier move may have brought one
 	runObedient(t, s, "app", "--rootfs", "/srv/root", "--volume", "/srv/data:/data", "--", "sh")
 	obeys(t, s, s.Alpha, "app", "exec 4>/log; echo 0 >&4; echo kept > /data/file", "")
 	finds(t, doctorAccepts(t, s, "app", "beta"), "GO root beta", "/srv/root")
