@@ -59,17 +59,14 @@ func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {
 
 	t.Log("a target on which another service uses the directory is refused")
 	s.Do(t, "uncordon", "alpha")
-	on(t, s.Alpha, `printf '%s\n' [Service] 'ExecStart=python3 /opt/tally/app.py i' >/etc/systemd/system/third.service; systemctl start third`)
-	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "third.service") {
-		t.Fatalf("they would go on with alpha's old files: %s", a)
+	on(t, s.Alpha, "rm -rf /opt/tally; "+tallyService+onlyUnit("third", "[Service]", "ExecStart=python3 /opt/tally/app.py i")+"systemctl start third")
+	soon(t, s.Alpha, "test -e /opt/tally/i/1")
+	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally") {
+		t.Fatalf("they would replace the files of a running program: %s", a)
 	}
 
-	t.Log("a volume of only one of them neither replaces that service's files, nor lets the other leave alone")
-	s.Do(t, "update", "tally", "--volume", "/opt/tally")
-	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "would replace /opt/tally/app.py") {
-		t.Fatalf("the volume would replace the files of a running program: %s", a)
-	}
-	on(t, s.Alpha, "systemctl stop third")
+	t.Log("neither leaves alone")
+	on(t, s.Alpha, "systemctl stop third; rm -r /opt/tally")
 	s.Do(t, "label", "service", "tally", "twin", "drover/set-")
 	if a := s.Ask(t, "migrate", "twin", "--to", "alpha"); !a.Is(errs.Refused) {
 		t.Fatalf("twin would arrive without its files: %s", a)

@@ -158,6 +158,7 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	}
 
 	t.Log("its processes cannot be restored where their directory is missing, but it can start on its files")
+	s.Do(t, "decide", "beta", "--stay", "/usr/share/counts")
 	s.Do(t, "protect", "counts", "--every", "1h")
 	newestPoint(t, s, "counts")
 	s.Do(t, "stop", "counts")

@@ -277,7 +277,7 @@ func (c *Controller) unmanagedServices(ctx context.Context, age time.Duration) (
 	return all, err
 }
 
-// claimsOfUnmanaged returns what the watch has seen of a service that is no workload. It has none if it shares its cgroup
+// claimsOfUnmanaged returns the claims of a service that is no workload. The watch does not count if it shares its cgroup
 // with a login or a scheduler.
 func (c *Controller) claimsOfUnmanaged(s workerapi.Service) (cl claims, group string) {
 	group, err := proc.Cgroup(strconv.Itoa(s.Pid))
@@ -285,5 +285,21 @@ func (c *Controller) claimsOfUnmanaged(s workerapi.Service) (cl claims, group st
 		c.uses.addTo(&cl, group)
 		cl.Users = usersOf([]int{s.Pid})
 	}
+	cl.Opened = withPaths(cl.Opened, placesOf(s.Pid)...)
 	return cl, group
+}
+
+// placesOf returns where a process runs from, by its command line and its working directory. The watch may have begun later.
+func placesOf(pid int) (all []inventory.Path) {
+	line, _ := proc.Head(pid, "cmdline") // one that has ended uses nothing
+	cwd, _ := os.Readlink(proc.Path(pid, "cwd"))
+	for _, word := range append(strings.Split(string(line), "\x00"), cwd) {
+		if !path.IsAbs(word) {
+			continue
+		}
+		if at := path.Clean(word); inventory.ItemOf(at) != "" && inventory.ClassOf(at) != inventory.Identity && !inventory.IsPackageArea(at) {
+			all = append(all, inventory.Path(at))
+		}
+	}
+	return all
 }
