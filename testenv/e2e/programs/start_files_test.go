@@ -46,7 +46,7 @@ func TestWhatAServiceWritesBesideItsCodeMovesAlong(t *testing.T) {
 	on(t, s.Beta, "test $(stat -c %s /opt/tally/saved) = 5000000; systemctl is-active tally; "+hasNoGap)
 }
 
-func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {
+func TestServicesThatWriteIntoOneDirectoryOfCodeKeepTheirFiles(t *testing.T) {
 	s := unitCluster(t)
 	on(t, s.Alpha, tallyService+"systemctl start tally twin")
 	on(t, s.Beta, tallyService)
@@ -59,18 +59,13 @@ func TestServicesThatWriteIntoOneDirectoryOfCodeStayTogether(t *testing.T) {
 
 	t.Log("a target on which another service uses the directory is refused")
 	s.Do(t, "uncordon", "alpha")
-	on(t, s.Alpha, "rm -rf /opt/tally; "+tallyService+onlyUnit("third", "[Service]", "ExecStart=python3 /opt/tally/app.py i")+"systemctl start third")
+	on(t, s.Alpha, "echo '# its own' >>/opt/tally/app.py\n"+onlyUnit("third", "[Service]", "ExecStart=python3 /opt/tally/app.py i")+"systemctl start third")
 	soon(t, s.Alpha, "test -e /opt/tally/i/1")
-	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally") {
+	if a := s.Ask(t, "migrate", "tally", "--with", "twin", "--to", "alpha"); !a.Is(errs.Refused) || !hasAll(a.String(), "/opt/tally/app.py", "third.service") {
 		t.Fatalf("they would replace the files of a running program: %s", a)
 	}
 
-	t.Log("neither leaves alone")
-	on(t, s.Alpha, "systemctl stop third; rm -r /opt/tally")
-	s.Do(t, "label", "service", "tally", "twin", "drover/set-")
-	if a := s.Ask(t, "migrate", "twin", "--to", "alpha"); !a.Is(errs.Refused) {
-		t.Fatalf("twin would arrive without its files: %s", a)
-	}
+	on(t, s.Alpha, "systemctl stop third")
 	s.Move(t, "twin", "alpha", "--with", "tally")
 	on(t, s.Alpha, hasNoGap)
 }
