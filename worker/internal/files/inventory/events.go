@@ -67,11 +67,20 @@ func (inv *Inventory) TakeEvents() {
 			return
 		}
 		for _, use := range inv.apply(all) {
-			if inv.cfg.OnUse != nil {
+			if inv.cfg.OnUse != nil && !inv.isInCheckpoint(use.Path) { // CRIU works there in the service's cgroup
 				inv.cfg.OnUse(use)
 			}
 		}
 	}
+}
+
+func (inv *Inventory) isInCheckpoint(file string) bool {
+	for dir := parentOf(file); !IsShared(dir); dir = parentOf(dir) {
+		if unix.Access(inv.cfg.Root+path.Join(dir, checkpointMark), unix.F_OK) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // apply makes directories stale, and returns the uses of local files.
