@@ -41,11 +41,11 @@ sync`
 // BenchmarkWatching measures how much the watch of files and connections slows programs down. Two equal hosts get the same
 // load in turn. In half of the rounds one of them has adopted services, and in the others the other.
 func BenchmarkWatching(b *testing.B) {
-	const rounds = 10
+	rounds := map[string]int{"pgbench": 16, "nginx": 100, "git": 30} // short ones, because the machine's speed drifts
 	c := fixture.New(b, cluster.Options{Systemd: true, With: []string{"projects"}})
 	loads := map[string]func(*cluster.Member) float64{ // each returns the seconds for its work
 		"pgbench": func(m *cluster.Member) float64 {
-			said := hosttest.Run(b, m.Host, "runuser", "-u", "postgres", "--", "pgbench", "-n", "-c", "2", "-T", "2")
+			said := hosttest.Run(b, m.Host, "runuser", "-u", "postgres", "--", "pgbench", "-n", "-c", "2", "-T", "1")
 			rate, err := strconv.ParseFloat(regexp.MustCompile(`tps = (\S+)`).FindStringSubmatch(said)[1], 64)
 			fixture.Check(b, err)
 			return 1 / rate
@@ -53,7 +53,7 @@ func BenchmarkWatching(b *testing.B) {
 		"nginx": func(m *cluster.Member) float64 { return fetchPages(b, m) },
 		"git": func(m *cluster.Member) float64 {
 			began := time.Now()
-			hosttest.Run(b, m.Host, "sh", "-ec", "cd /srv/repository; git checkout -q a; git checkout -q b")
+			hosttest.Run(b, m.Host, "sh", "-ec", "cd /srv/repository; git checkout -q -")
 			return time.Since(began).Seconds()
 		},
 	}
@@ -65,7 +65,7 @@ func BenchmarkWatching(b *testing.B) {
 			c.Do(b, "adopt", "db", "--unit", "postgresql@17-main", "--host", watched.Name)
 			c.Do(b, "adopt", "web", "--unit", "nginx", "--host", watched.Name)
 			for name, load := range loads {
-				for round := range rounds {
+				for round := range rounds[name] {
 					order := slices.Clone(c.Workers)
 					if round%2 == 1 {
 						slices.Reverse(order)
@@ -82,16 +82,16 @@ func BenchmarkWatching(b *testing.B) {
 	}
 }
 
-// fetchPages asks a host's nginx for each page twice, and returns the seconds. The requests do not wait for the answers,
+// fetchPages asks a host's nginx for a fifth of the pages, and returns the seconds. The requests do not wait for the answers,
 // so that nginx is what limits.
 func fetchPages(b *testing.B, m *cluster.Member) float64 {
 	const perConnection = 500 // nginx closes one after 1,000
 	began := time.Now()
-	for first := 0; first < 2*watchedPages; first += perConnection {
+	for first := 0; first < watchedPages/5; first += perConnection {
 		conn := fixture.Dial(b, m.Host, "127.0.0.1:80")
 		var requests []byte
 		for i := first; i < first+perConnection; i++ {
-			requests = fmt.Appendf(requests, "GET /%d/%d HTTP/1.1\r\nHost: a\r\n\r\n", i%100, i%watchedPages)
+			requests = fmt.Appendf(requests, "GET /%d/%d HTTP/1.1\r\nHost: a\r\n\r\n", i%100, i)
 		}
 		_, err := conn.Write(requests)
 		fixture.Check(b, err)
