@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 
 	"drover/internal/errs"
@@ -13,6 +14,8 @@ import (
 type Setup struct {
 	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
 	Container *container.Saved     `json:"container,omitempty"`
+	// Configuration has the sums of settings that releases up to 0.4.0 have stored. It is not used.
+	Configuration json.RawMessage `json:"configuration,omitempty"`
 }
 
 // Images returns the ids of the images that are stored with a container, its own first.

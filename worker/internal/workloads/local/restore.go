@@ -85,7 +85,7 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 		return nil, done, errs.Wrap(err, "restore the local files of service %s", r.Spec.Name)
 	}
 	if len(a.kept) > 0 {
-		notes = append(notes, "this host keeps its own "+some(a.kept)+"; a restore point has the saved ones: `drover points cp "+r.Spec.Name+":/PATH /root/saved`")
+		notes = append(notes, "this host keeps its own "+some(a.kept)+"; a restore point has the saved ones: `drover points cp "+r.Spec.Name+":/PATH DESTINATION`")
 	}
 	return notes, done, nil
 }
