@@ -80,7 +80,7 @@ func TestDataLandsWhereTheServiceSearchesForIt(t *testing.T) {
 	hasData(s.Beta)
 
 	s.Do(t, "decide", "alpha", "--stay-all")
-	if said := s.Do(t, "rm", "host/alpha"); !hasAll(said, "/srv/books/.drover-moved.d/ledger", "old data of ledger", "key") {
+	if said := s.Do(t, "rm", "host/alpha"); !hasAll(said, "/srv/books/ledger", "old data of ledger", "key") {
 		t.Errorf("the removal of a host does not say what stays there:\n%s", said)
 	}
 }

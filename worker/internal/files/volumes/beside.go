@@ -9,18 +9,22 @@ import (
 	"drover/internal/errs"
 )
 
-// A directory within an application, such as its uploads, may be served to the world under any name, and the rules that
-// protect it know only its own. So a copy of it goes into a directory that only root can enter: a holder.
-var (
-	inApplication = regexp.MustCompile(`^/(var/www|srv|opt|usr/share|home/[^/]+|var/lib/[^/]+)/[^/]+/`)
-	inManager     = regexp.MustCompile(`^/var/lib/(postgresql|docker|containers|kubelet|drover)/`)
-)
+// A directory within a web site, such as its uploads, is served under any name, and the rules that protect it know only its
+// own. So a copy of it goes into a directory that only root can enter: a holder.
+
+var siteDirs = regexp.MustCompile(`^/(var/www|srv/www|usr/share)/[^/]+/|/(htdocs|html|public|public_html|static|wp-content)/`)
+
+// isInSite reports whether a directory seems to lie among a web site's pages.
+func isInSite(dir string) bool {
+	hasPage := func(name string) bool { return There(filepath.Join(filepath.Dir(dir), name)) }
+	return siteDirs.MatchString(dir) || slices.ContainsFunc([]string{"index.html", "index.php", ".htaccess"}, hasPage)
+}
 
 const holderSuffix = ".d"
 
 // beside returns a free path for a directory that leaves its own. kind is asideName or outdatedName.
 func beside(dir, kind string) string {
-	if inApplication.MatchString(dir) && !inManager.MatchString(dir) {
+	if isInSite(dir) {
 		return free(filepath.Join(filepath.Dir(dir), kind+holderSuffix, filepath.Base(dir)))
 	}
 	return free(dir + kind)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestACopyWithinAnApplicationGoesWhereOnlyRootCanEnter(t *testing.T) {
+func TestACopyWithinAWebSiteGoesWhereOnlyRootCanEnter(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/var/www/shop":                         "/var/www/shop.drover-moved",
 		"/var/lib/postgresql/17/main":           "/var/lib/postgresql/17/main.drover-moved",
