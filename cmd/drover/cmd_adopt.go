@@ -18,7 +18,7 @@ var pageAdopt = page{
 	short: "let drover manage services that already run",
 	long: `Lets drover manage services that already run. Nothing is restarted, and drover release reverses it.
 
---all adopts every service that drover discover lists, under the name shown there. Those that have to stay on one host become a set: they move, are protected and are recovered together. --address takes SERVICE=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach.
+--all adopts every service that drover discover lists, under the name shown there. Those that have to stay on one host become a set: they move, are protected and are recovered together. --address takes SERVICE=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach. Services that get the same address become a set.
 
 NAME with --unit or --container adopts one service under that name. NAME alone adopts the compose project of that name, on whichever host runs it.
 

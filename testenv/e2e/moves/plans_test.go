@@ -96,9 +96,9 @@ func aPlanIsPausedResumedAndCancelled(t *testing.T, g *ground) {
 
 func aDrainPartsServicesOnlyIfItIsToldTo(t *testing.T, g *ground) {
 	s := g.start(t, "movable", "alpha", 0, small)
-	g.Do(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/srv/only-here")
+	g.Do(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/etc/only-here")
 
-	if a := g.Ask(t, "drain", "alpha"); !a.Is(errs.Failed) || !strings.Contains(a.Out, "rooted") || !strings.Contains(a.Out, "/srv/only-here") || !strings.Contains(a.Out, "--split") {
+	if a := g.Ask(t, "drain", "alpha"); !a.Is(errs.Failed) || !strings.Contains(a.Out, "rooted") || !strings.Contains(a.Out, "/etc/only-here") || !strings.Contains(a.Out, "--split") {
 		t.Errorf("the drain of a host that cannot be emptied does not fail with what stays and why: %s", a)
 	}
 	s.lives(t, "alpha")

@@ -95,6 +95,7 @@ func TestAComposeProjectKeepsItsAddressesAndPorts(t *testing.T) {
 	s.Refuses(t, errs.Refused, []string{"one network namespace"}, "migrate", "hub-side-1", "--to", "beta", "--alone")
 
 	t.Log("a rollback after the freeze keeps the connections of all")
+	s.Do(t, "decide", "alpha", "--stay", "/opt/hub/file") // else it would come along
 	ctx, cancel := fixture.Context(t)
 	defer cancel()
 	spoil := sync.OnceFunc(func() { on(t, s.Beta, "mv /opt/hub/file /opt/hub/gone") })

@@ -37,7 +37,7 @@ type server struct {
 	installed []string // the extras of the old host and the client
 	offered   []string // the extras of the other hosts
 	isCold    bool     // a program cannot move live
-	// together are services that share an address without talking to each other, so that a person must make them a set.
+	// together are further services that clients reach at the address of the first.
 	together []string
 	// busy are the files that the services rewrite or delete by themselves. The scripts check their content.
 	busy []string
@@ -51,7 +51,7 @@ func TestAServerWithWebMailAndDNS(t *testing.T) {
 	server{
 		name: "web", fronts: []string{"apache2"}, isCold: true,
 		installed: []string{rootfs.WebServer}, offered: []string{rootfs.WebServerOffered},
-		together: []string{"apache2", "mariadb", "postfix", "dovecot", "named"},
+		together: []string{"postfix", "dovecot", "named"},
 		busy: []string{"/var/lib/mysql", "/var/log/apache2", "/var/spool/postfix", "/var/lib/postfix", "/var/lib/dovecot", "/var/cache/bind",
 			"/var/backups/wordpress.sql"},
 	}.lives(t)
@@ -110,10 +110,10 @@ func (s *site) replace(t *testing.T) {
 	for i, name := range s.fronts {
 		adopt = append(adopt, "--address", name+"="+addresses[i]+"/24")
 	}
-	s.operate(t, adopt...)
-	if len(s.together) > 0 {
-		s.operate(t, slices.Concat([]string{"label", "service"}, s.together, []string{api.SetLabel + "=" + s.name})...)
+	for _, name := range s.together {
+		adopt = append(adopt, "--address", name+"="+addresses[0]+"/24")
 	}
+	s.operate(t, adopt...)
 	s.operate(t, "prepare", "new")
 	s.change(t, s.Old, 2)
 	source := readFiles(t, s.Old.Host)

@@ -44,7 +44,7 @@ func detects(w workload.Status, dir string, uses []use) bool {
 		return false
 	}
 	foreign := base.Outside(w)
-	return slices.ContainsFunc(uses, func(u use) bool { return u.writes && !foreign(u.Pid) })
+	return slices.ContainsFunc(uses, func(u use) bool { return u.writes && u.What != dir && !foreign(u.Pid) }) // a socket is no sign
 }
 
 // mayMove reports whether a workload has a tree that is this host's.

@@ -22,7 +22,7 @@ const (
 	System Class = "system"
 	// Access files decide who can enter the host. They go only with a service whose settings they are.
 	Access Class = "access"
-	// Bound files are listed, but never copied: they would start programs, or belong to a container manager.
+	// Bound files are listed, but never copied: they would start programs, lock people out, or belong to a container manager.
 	Bound Class = "bound"
 )
 
@@ -67,7 +67,7 @@ var classes = []struct {
 		"/etc/drover*", "/var/lib/drover*", "/usr/local/bin/drover*", "/usr/bin/drover*", "/etc/systemd/system/drover*",
 		"/etc/systemd/system/*/zz-drover*", "/etc/tmpfiles.d/*drover*", "/etc/sysctl.d/*drover*", "/root/.config/drover", "/home/*/.config/drover",
 		// Packages, and what is derived from them
-		"/etc/apt", "/etc/dpkg", "/etc/alternatives", "/etc/ld.so.cache", "/etc/nsswitch.conf", "/etc/pam.d/common-*", "/etc/shells",
+		"/etc/apt", "/etc/dpkg", "/etc/alternatives", "/etc/ld.so.cache", "/etc/shells",
 		"/etc/ca-certificates.conf*", "/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs/java", "/etc/mailcap", "/etc/locale.*",
 		"/etc/default/locale", "/etc/.updated", "/etc/.pwd.lock", "/etc/xml", "/etc/sgml",
 		"/etc/apparmor.d/local/README", "/etc/selinux", "/etc/yum*", "/etc/dnf", "/etc/pki/ca-trust/extracted",
@@ -95,7 +95,7 @@ var classes = []struct {
 	{Bound, patterns(
 		"/etc/rc.local", "/etc/ld.so.preload", "/etc/containers/systemd", "/etc/nftables.conf", "/etc/iptables", "/etc/ufw", "/etc/firewalld",
 		"/etc/wireguard", "/var/lib/docker/volumes/*", "/var/lib/containers/storage/volumes/*", "/var/lib/libvirt", "/var/lib/lxc",
-		"/var/lib/machines",
+		"/var/lib/machines", "/etc/nsswitch.conf", "/etc/pam.d/common-*",
 	)},
 	{Scratch, patterns("/tmp/*", "/var/tmp/*", "/var/cache/*", "/home/*/.cache", "/root/.cache")},
 	{Personal, patterns("/home/*/.*", "/root/.*")},

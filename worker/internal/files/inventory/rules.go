@@ -62,9 +62,17 @@ func (r *rules) readMounts(cfg Config) error {
 			continue
 		}
 		r.mounts = append(r.mounts, at)
+		if slices.Contains(diskTypes, m.FSType) {
+			r.addForeignFile(cfg, backingFileOf(m.Source)) // its files count at the mount point
+		}
 		if !slices.Contains(diskTypes, m.FSType) && (at != "/tmp" || m.FSType != "tmpfs") {
 			r.foreign.Add(at)
 		}
+	}
+	swaps, _ := os.ReadFile("/proc/swaps") // a kernel may have none
+	for line := range strings.Lines(string(swaps)) {
+		file, _, _ := strings.Cut(line, " ")
+		r.addForeignFile(cfg, file)
 	}
 	for _, dir := range cfg.Hidden {
 		for _, alias := range Aliases(table, mounts.Resolve(dir)) {
@@ -72,6 +80,20 @@ func (r *rules) readMounts(cfg Config) error {
 		}
 	}
 	return nil
+}
+
+// addForeignFile leaves out a file that the kernel uses as a disk. Anything but a path is ignored.
+func (r *rules) addForeignFile(cfg Config, file string) {
+	if at, isBelow := strings.CutPrefix(file, cfg.Root); isBelow && path.IsAbs(at) {
+		r.foreign.Add(at)
+		r.mounts = append(r.mounts, at)
+	}
+}
+
+// backingFileOf returns the file behind a loop device, or "".
+func backingFileOf(device string) string {
+	text, _ := os.ReadFile("/sys/block/" + path.Base(device) + "/loop/backing_file")
+	return strings.TrimSuffix(string(text), "\n")
 }
 
 // Aliases returns a path, and the other paths that lead to the same directory through bind mounts.
@@ -95,6 +117,8 @@ func Aliases(table mounts.Table, dir string) []string {
 func IsShipped(packages dpkg.Files, root, file string, st *unix.Stat_t) bool {
 	switch {
 	case st.Mode == unix.S_IFREG && st.Size == 0 && st.Uid == 0: // drover's mount point for the copy of a program
+		return true
+	case st.Mode&unix.S_IFMT == unix.S_IFBLK: // on another host its number is another disk's
 		return true
 	case packages.IsEmpty():
 		return IsPackageArea(file)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -148,7 +149,11 @@ func (c *Controller) receive(ctx context.Context, id migration.ID, inv workerapi
 	if err != nil {
 		return reply, err
 	}
-	return reply, cmp.Or(a.begin(r, outline), c.addNames(names))
+	chosen, err := t.missingChoices(outline)
+	if err != nil {
+		return reply, err
+	}
+	return reply, cmp.Or(a.begin(r, outline), c.addNames(names), c.choose(ctx, chosen))
 }
 
 // arrivalOf returns the arrival that this worker has begun for a workload, or nil.
@@ -374,12 +379,12 @@ func commonPathIn(dir string) string {
 
 // noteStay gives this host the claims and the history of a workload that has come to stay.
 func (c *Controller) noteStay(ctx context.Context, name string) {
-	merged := map[inventory.Path]string{}
+	merged, stamps := map[inventory.Path]string{}, map[inventory.Path]stamp{}
 	a := c.arrivalOf(name) // nil if an earlier worker has received it: the history then lacks this version
 	if a != nil && len(a.parts) > 0 && c.inventory.Refresh(ctx, a.target.untouchable) == nil {
 		for p, part := range a.parts {
 			item, _ := c.inventory.Item(part.Path, inventory.PathsOf(slices.Concat(part.Except.All(), a.target.untouchable.Below(part.Path))...))
-			merged[p], _ = c.inventory.Sum(item)
+			merged[p], _, stamps[p] = c.sumOf(item, history{})
 		}
 	}
 	c.mu.Lock()
@@ -398,9 +403,12 @@ func (c *Controller) noteStay(ctx context.Context, name string) {
 		if _, isTaken := a.parts[p]; isTaken || !slices.Contains(h.Sums, sums[0]) {
 			h = h.withSums(sums...)
 		}
-		if merged[p] != "" && merged[p] != sums[0] {
+		now := stamps[p]
+		if plain, _, _ := strings.Cut(sums[0], "+"); now.Plain == plain { // it is that version here too
+			now.Sum = sums[0]
+		} else if merged[p] != "" && merged[p] != sums[0] {
 			h.Merged = merged[p]
 		}
-		c.state.History[p] = h
+		c.state.History[p] = h.withStamp(now)
 	}
 }

@@ -84,6 +84,9 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 	if _, refusal := t.missingNames(outline); refusal != nil {
 		found = append(found, needsDecision(host, hostsFile, refusal))
 	}
+	if _, refusal := t.missingChoices(outline); refusal != nil {
+		found = append(found, needsDecision(host, alternativesDir, refusal))
+	}
 	if refusal := c.checkRoom(bytes); refusal != nil {
 		found = append(found, refused(host, refusal))
 	}

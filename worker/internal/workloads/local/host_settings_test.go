@@ -4,8 +4,10 @@ import (
 	"crypto/md5"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
@@ -134,4 +136,55 @@ func TestAnEditOfAPackagesScriptGoesOnlyToTheSameVersion(t *testing.T) {
 		old.moveTo("web", fresh)
 		fresh.has("/usr/share/node/page", want, "/usr/bin/node", version)
 	}
+}
+
+func TestAChosenAlternativeGoesToAReplacementAndElsewhereNeedsADecision(t *testing.T) {
+	old, fresh := twoHosts(t)
+	busy := newHost(t, "busy")
+	alternatives := func(h *host, words ...string) {
+		h.must(exec.Command("/usr/bin/update-alternatives", append([]string{"--root", h.root}, words...)...).Run())
+	}
+	for _, h := range []*host{old, fresh, busy} {
+		for _, version := range []string{"7", "8"} {
+			h.write("/usr/bin/php"+version, version)
+			alternatives(h, "--install", "/usr/bin/php", "php", "/usr/bin/php"+version, version)
+		}
+	}
+	alternatives(old, "--set", "php", "/usr/bin/php7")
+	old.run("web")
+	busy.run("db")
+	old.noteOpen("web", []workerapi.File{{Path: "/usr/bin/php7"}})
+	if _, err := old.begin("web", busy); !strings.Contains(errs.NextOf(err), "--take /etc/alternatives") || busy.chosen("php") != "/usr/bin/php8" {
+		t.Errorf("the move is answered with %v, and php is %s", err, busy.chosen("php"))
+	}
+	if old.moveTo("web", fresh); fresh.chosen("php") != "/usr/bin/php7" {
+		t.Errorf("the replacement's php is %s", fresh.chosen("php"))
+	}
+}
+
+func TestAChangeThatKeepsSizesAndTimesComesAlongInALargeItem(t *testing.T) {
+	old, fresh := twoHosts(t)
+	deploy := func(h *host, version string) {
+		h.awaitLaterTimes()
+		h.write("/opt/app/version", version)
+		h.must(os.Chtimes(h.root+"/opt/app/version", time.Time{}, time.Unix(1, 0)))
+	}
+	old.write("/opt/app/model", strings.Repeat("x", 5<<20))
+	deploy(old, "1")
+	for _, name := range []string{"a", "b", "c"} {
+		old.run(name)
+	}
+	old.moveTo("a", fresh)
+	deploy(old, "2")
+	old.moveTo("b", fresh)
+	fresh.has("/opt/app/version", "2")
+
+	m, err := old.begin("c", fresh)
+	if err != nil || len(m.picker.picked) > 0 {
+		t.Fatalf("the same version is sent again: %v", err)
+	}
+	m.commit()
+	deploy(fresh, "3")
+	fresh.moveTo("a", old)
+	old.has("/opt/app/version", "3")
 }

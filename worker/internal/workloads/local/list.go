@@ -76,7 +76,7 @@ func (s *sorter) describeItem(item inventory.Item, fate workerapi.Fate) workerap
 		Kind: workerapi.LocalFile, Name: string(item.Path), Fate: fate, Bytes: item.Bytes, Files: item.Files, Changed: item.Modified,
 		Earlier: s.histories[item.Path].Sums,
 	}
-	out.Sum, _ = s.c.inventory.Sum(item)
+	out.Sum, _, _ = s.c.sumOf(item, s.histories[item.Path])
 	for _, p := range item.Except {
 		out.Except = append(out.Except, string(p))
 	}

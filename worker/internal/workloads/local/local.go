@@ -74,6 +74,7 @@ type history struct {
 	// Merged is its sum when the latest had been merged with what this host had, if that differs.
 	Merged string    `json:"merged,omitempty"`
 	Time   time.Time `json:"time"`
+	Stamp  stamp     `json:"stamp,omitzero"`
 }
 
 const (
@@ -90,7 +91,7 @@ func (h history) withSums(recent ...string) history {
 		}
 	}
 	if !slices.Equal(all, h.Sums) {
-		h = history{Sums: all, Time: time.Now().UTC().Truncate(time.Second)}
+		h = history{Sums: all, Stamp: h.Stamp, Time: time.Now().UTC().Truncate(time.Second)}
 	}
 	return h
 }

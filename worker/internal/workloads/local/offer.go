@@ -27,6 +27,9 @@ type Outline struct {
 	// HostNames are those of the hosts file. TakesNames says that an operator has asked for them.
 	HostNames  hostNames `json:"host_names,omitempty"`
 	TakesNames bool      `json:"takes_names,omitempty"`
+	// Choices and TakesChoices are the same for alternatives.
+	Choices      choices `json:"choices,omitempty"`
+	TakesChoices bool    `json:"takes_choices,omitempty"`
 }
 
 // Offer is an item that could go along with a workload.
@@ -53,6 +56,8 @@ type Offer struct {
 	// IsUndecided says that it is too large to come along unasked, and IsTaken that an operator has asked for it.
 	IsUndecided bool `json:"undecided,omitempty"`
 	IsTaken     bool `json:"taken,omitempty"`
+
+	stamp stamp
 }
 
 // Claim says how sure it is that a workload uses an item.

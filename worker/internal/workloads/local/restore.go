@@ -76,6 +76,10 @@ func (c *Controller) Restore(ctx context.Context, r records.Record, members []st
 		if refusal != nil {
 			notes = append(notes, refusal.Error())
 		}
+		chosen, refusal := a.target.missingChoices(o)
+		if refusal = cmp.Or(refusal, c.choose(ctx, chosen)); refusal != nil {
+			notes = append(notes, refusal.Error())
+		}
 		return cmp.Or(a.begin(r, o), c.addNames(names))
 	})
 	if err == nil {

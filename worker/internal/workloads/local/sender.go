@@ -122,7 +122,7 @@ func (c *Controller) noteSent(offers []Offer) error {
 	defer c.mu.Unlock()
 	for _, o := range offers {
 		if o.Sum != "" {
-			c.state.History[o.Path] = c.state.History[o.Path].withSums(o.Sum)
+			c.state.History[o.Path] = c.state.History[o.Path].withSums(o.Sum).withStamp(o.stamp)
 		}
 	}
 	maps.DeleteFunc(c.state.History, func(_ inventory.Path, h history) bool { return time.Since(h.Time) > historyLasts })

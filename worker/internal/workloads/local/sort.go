@@ -363,7 +363,7 @@ func (s *sorter) describe(offers []Offer) {
 		if o.IsGone {
 			continue
 		}
-		o.Sum, o.Digests = s.c.inventory.Sum(o.Item)
+		o.Sum, o.Digests, o.stamp = s.c.sumOf(o.Item, s.histories[o.Path])
 		if digests += len(o.Digests); digests > mostDigests {
 			o.Digests = nil
 		}

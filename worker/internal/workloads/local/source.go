@@ -26,6 +26,7 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 	generation := c.inventory.Generation()
 	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.ReadNames(c.root), Claims: s.own}
 	o.HostNames, o.TakesNames, o.Patches = s.hostNames(), s.decided.Has(hostsFile), c.inventory.Patches()
+	o.Choices, o.TakesChoices = s.choices(), s.decided.Has(alternativesDir)
 	if !s.ownsRoot {
 		o.Adjustments = c.inventory.Adjustments(s.except)
 	}
@@ -47,7 +48,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	if err != nil {
 		return nil, inventory.Paths{}, err
 	}
-	o.Names, o.Claims, o.Adjustments = install.Names{}, claims{}, nil // only a move needs them
+	o.Names, o.Claims, o.Adjustments = install.Names{}, claims{Programs: o.Claims.Programs}, nil // only a move needs them
 	offered := o.Paths()
 	for _, f := range inv.Files {
 		if offered.Covers(f.Path) && c.inventory.IsLocal(f.Path) {

@@ -138,7 +138,7 @@ func (t *target) holding(o Offer) holding {
 	_, err := os.Lstat(t.c.root + at)
 	h.exists = err == nil
 	item, _ := has.Item(at, t.exceptIn(o))
-	h.sum, _ = has.Sum(item)
+	h.sum, _, _ = t.c.sumOf(item, h.history)
 	h.shape, h.isUntouched = item.Shape, h.exists && item.Touched.Before(t.left)
 	h.isGenerated = item.IsGenerated || item.Files == 0
 	h.hasRemoved = slices.ContainsFunc(o.Removed, func(p inventory.Path) bool {
