@@ -109,7 +109,7 @@ func (given addresses) joinSets(found []api.Unmanaged, specs map[string]api.Serv
 		}
 		if !slices.ContainsFunc(found, func(u api.Unmanaged) bool { return joinSet(u.Services, names) }) {
 			return errs.New(errs.Invalid, "%s cannot share an address: they must be units or containers of one host, which are adopted together", strings.Join(names, ", ")).
-				WithNext("give it to one of them; then put the others into its set with drover label")
+				WithNext("give it to one of them; then give all the same label drover/set")
 		}
 	}
 	return nil

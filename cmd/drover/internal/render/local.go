@@ -38,7 +38,7 @@ func (v Local) WriteText(w io.Writer) {
 		Fact(w, "next", fmt.Sprintf("before %s is removed, copy what you need, or adopt and drain the services that use it", v.Host))
 	}
 	if slices.ContainsFunc(v.Items, func(item api.LocalItem) bool { return item.NeedsDecision && item.Kind == workerapi.LocalJob }) {
-		Fact(w, "next", "a job moves, and is protected, with a service of its host: drover update SERVICE --job NAME")
+		Fact(w, "next", "a job moves, and is protected, with a service of its host: drover update SERVICE --job /etc/cron.d/NAME")
 	}
 	Fact(w, "next", fmt.Sprintf("what may be lost with the host: drover decide %s --stay PATH, or --stay-all", v.Host))
 }
