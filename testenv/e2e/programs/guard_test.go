@@ -83,7 +83,7 @@ func TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired(t *testing.T) 
 		{`printf '[Unit]\nConditionPathExists=\n' > ` + nginxDropIns + "/zzz.conf; systemctl daemon-reload", "resets its conditions",
 			"cd " + nginxDropIns + "; mv zzz.conf local.conf; systemctl daemon-reload"},
 		{"mount -t tmpfs -o ro none " + nginxDropIns, "read-only file system", "umount " + nginxDropIns},
-		{"systemctl stop drover-worker; rm -r " + nginxDropIns + "; systemctl daemon-reload; systemctl start nginx drover-worker", "may be a second copy",
+		{"systemctl stop drover-worker; mkdir /var/lib/nginx; rm -r " + nginxDropIns + "; systemctl daemon-reload; systemctl start nginx drover-worker", "may be a second copy",
 			"systemctl stop nginx"},
 	} {
 		on(t, s.Alpha, c.damage)

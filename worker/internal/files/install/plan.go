@@ -6,7 +6,9 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -231,7 +233,7 @@ func (w *planner) comparePair(p pair, deep bool) error {
 		return w.ctx.Err()
 	case w.Except.Has(p.at), w.Untouchable.Covers(p.onHost), inventory.ClassOf(p.onHost) == inventory.Identity:
 		return nil
-	case inventory.IsGrant(p.at) && !w.IsReplacement:
+	case inventory.IsGrant(p.at) && !w.IsReplacement, w.isLinkToVolume(p):
 		return nil
 	case p.theirs == nil:
 		_, err := w.planAbsence(p, w.mode(p) == Exact)
@@ -242,6 +244,22 @@ func (w *planner) comparePair(p pair, deep bool) error {
 		return w.planDirectory(p, deep)
 	}
 	return w.planFile(p)
+}
+
+// isLinkToVolume reports whether the host has a link at a path by which a service may reach its data. Whatever took its place
+// would be taken for that data.
+func (w *planner) isLinkToVolume(p pair) bool {
+	if p.ours == nil || p.ours.Mode&unix.S_IFMT != unix.S_IFLNK || !LeadsTo(w.Root, p.onHost, w.Untouchable) {
+		return false
+	}
+	return p.theirs == nil || p.theirs.Mode&unix.S_IFMT != unix.S_IFLNK || w.Mode != Exact
+}
+
+// LeadsTo reports whether a path leads through a symbolic link to one of some directories, or to one above it.
+func LeadsTo(root, at string, dirs inventory.Paths) bool {
+	real, err := filepath.EvalSymlinks(root + at)
+	real = strings.TrimPrefix(real, root)
+	return err == nil && real != at && (dirs.Has(real) || dirs.IsAbove(real))
 }
 
 func (w *planner) mode(p pair) Mode {
@@ -331,7 +349,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 		return true, nil
 	case w.Except.Has(p.at), w.Untouchable.Has(p.onHost), inventory.ClassOf(p.onHost) == inventory.Identity:
 		return false, nil
-	case inventory.IsGrant(p.at), p.ours.Mode&unix.S_IFMT == unix.S_IFSOCK:
+	case inventory.IsGrant(p.at), p.ours.Mode&unix.S_IFMT == unix.S_IFSOCK, w.isLinkToVolume(p):
 		return false, nil
 	case !isDir(p.ours):
 		_, isPackages := w.packaged(p)

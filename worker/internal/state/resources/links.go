@@ -44,6 +44,17 @@ func (ls Links) listLocked() (all []volumes.Link, err error) {
 	return all, nil
 }
 
+// Paths returns the places of the links that drover has made.
+func (ls Links) Paths() (paths []string, _ error) {
+	ls.host.linking.Lock()
+	defer ls.host.linking.Unlock()
+	all, err := ls.listLocked()
+	for _, l := range all {
+		paths = append(paths, l.Path)
+	}
+	return paths, err
+}
+
 func (ls Links) saveLocked(all []volumes.Link) error {
 	if len(all) == 0 {
 		return errs.Except(os.Remove(ls.file()), fs.ErrNotExist)

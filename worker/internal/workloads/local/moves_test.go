@@ -440,3 +440,23 @@ func TestAMoveBackKnowsAnItemOfWhichAPartHasBecomeAnothers(t *testing.T) {
 	fresh.moveTo("web", old)
 	old.has("/data/a/page", "2", "/data/b/rows", "1")
 }
+
+// A host that a database has left has its package's empty one again, at the path by which the database opens its files.
+func TestNoFileTakesThePlaceOfALinkToAVolume(t *testing.T) {
+	for _, link := range []string{"/var/lib/db", "/var/lib/db/17"} {
+		old, fresh := twoHosts(t)
+		old.write("/var/lib/db/17/rows", "empty")
+		old.run("web")
+		old.run("db")
+		old.moveTo("db", fresh)
+		fresh.write("/srv/db/rows", "data", "/srv/db/17/rows", "data")
+		fresh.must(os.RemoveAll(fresh.root + link))
+		fresh.must(os.Symlink(fresh.root+"/srv/db", fresh.root+link))
+		r := fresh.here.Store.Get("db")
+		r.Spec.Volumes = []workload.Volume{{Host: fresh.root + "/srv/db"}}
+		fresh.must(fresh.here.Store.Put(r))
+		old.write("/var/lib/db/17/rows", "still empty")
+		old.moveTo("web", fresh)
+		fresh.has("/var/lib/db/17/rows", "data")
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Items that are not a workload's own come along unasked up to these limits, in all. Beyond them the largest need a decision.
@@ -82,6 +83,10 @@ func (c *Controller) sorterFor(ctx context.Context, sub subject) (*sorter, error
 	if err != nil {
 		return nil, err
 	}
+	links, err := resources.LinksOn(c.here).Paths()
+	if err != nil {
+		return nil, err
+	}
 	s := &sorter{c: c, name: sub.spec.Name, ownsRoot: sub.spec.Traits().OwnRoot, mounts: table, staying: map[string]bool{}}
 	pids, all := proc.InCgroup(sub.cgroup), c.here.Store.All()
 	if sub.cgroup == "" {
@@ -121,6 +126,7 @@ func (c *Controller) sorterFor(ctx context.Context, sub subject) (*sorter, error
 	s.start, s.changed = inventory.PathsOf(s.own.Start...), inventory.PathsOf(s.own.Changed...)
 	s.used = inventory.PathsOf(slices.Concat(s.own.Start, s.own.Changed, s.own.Opened, s.own.Named)...)
 	s.addDecisions(decisions, sub.spec)
+	s.volumes = inventory.PathsOf(links...) // each host makes its own
 	s.addVolumes(sub, all)
 	s.addOthers()
 	return s, nil

@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/fstab"
 	"drover/internal/model/workload"
+	"drover/worker/internal/files/install"
 	"drover/worker/internal/files/inventory"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/records"
@@ -34,6 +35,8 @@ type target struct {
 	untouchable inventory.Paths
 	// theirs are those among them that belong to the workload, or to others from its host, and this host's checkpoints.
 	theirs inventory.Paths
+	// ofKin are the settings and data of other workloads that have come from the same host, and run here.
+	ofKin inventory.Paths
 }
 
 // targetFor looks at this host's files and services for a workload that comes from the host from. members move with it.
@@ -67,6 +70,9 @@ func (c *Controller) targetFor(ctx context.Context, spec workload.Spec, from str
 		case r.State == records.Gone:
 		case isKin, r.State == records.Reserved && comes == nil: // it has not said yet where it comes from
 			t.addVolumes(r.Spec, true)
+			if cl != nil && name != spec.Name && r.Alive() && !hasLeft(r) {
+				t.ofKin = t.ofKin.With(inventory.PathsOf(slices.Concat(cl.Start, cl.Changed)...))
+			}
 		default:
 			t.addVolumes(r.Spec, false)
 			t.isReplacement = t.isReplacement && hasLeft(r)
@@ -131,6 +137,8 @@ func (t *target) holding(o Offer) holding {
 	t.c.mu.Lock()
 	h := holding{history: t.histories[o.Path], user: t.userOf(o), isTheirs: t.theirs.Covers(at) || has.IsForeign(at)}
 	t.c.mu.Unlock()
+	isOwnLink := o.Claim == owned && !o.IsDir
+	h.isTheirs = h.isTheirs || o.Claim == unclaimed && t.ofKin.Covers(at) || !isOwnLink && install.LeadsTo(t.c.root, at, t.untouchable)
 	if kept := t.untouchable.Covering(at); kept != "" && !h.isTheirs {
 		h.user, h.isVolume = t.ofVolumes[kept], true
 		return h
