@@ -75,7 +75,7 @@
 //	 8  a drill that asks for a write from before the round
 //	 9  the process's environment, and the spec; a connection to each host
 //	10  systemctl start, after a round with an upgrade
-//	11  db and store, whose environment file is edited after each round
+//	11  db and store, whose environment file is edited after each round, and who get an upload that nothing names
 //	12  the project's containers and versions after each round; after a recovery, only that no image is older than its data
 //
 // A time is given up by a recovery, from its point's time on; by a move that was reclaimed on a person's word; and by the
