@@ -350,7 +350,7 @@ func TestASetWithAVolumeInCommonReturnsAfterAFailover(t *testing.T) {
 	for _, name := range members {
 		s.AwaitWorkload(t, name, "its old copy is stopped", func(w api.Workload) bool { return fixture.HasReason(w.Reasons, reason.CopyLeft) })
 	}
-	on(t, s.Alpha, "echo written while cut off > /srv/both/late")
+	soon(t, s.Alpha, "cd /srv/both.drover-moved*/ && test ! -e /srv/both && echo written while cut off >late")
 	if said := s.Do(t, "doctor", "both", "--to", "alpha"); strings.Count(said, "a recovery has left stopped here of") != 1 {
 		t.Errorf("the doctor says:\n%s", said)
 	}

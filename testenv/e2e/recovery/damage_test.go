@@ -34,7 +34,7 @@ type mishaps struct {
 }
 
 const (
-	needed      = "/var/lib/words" // one in /etc would be a start file
+	needed      = "/var/lib/words"
 	pointsOfWeb = "/var/lib/drover/points/web"
 )
 
@@ -44,6 +44,9 @@ func TestDamagedAndUnrestorablePoints(t *testing.T) {
 	c := fixture.New(t, cluster.Options{Workers: three, With: []string{"jq"}})
 	m := mishaps{t, &field{Cluster: c}}
 	m.everywhere("touch " + needed)
+	for _, host := range three {
+		m.do("drover decide " + host + " --stay " + needed)
+	}
 	m.on("alpha", "mkdir /srv/web; seq 50000 >/srv/web/archive")
 	m.do(`drover run web --host alpha --volume /srv/web:/data -- sh -c 'echo start >>/data/starts
 			test ! -e ` + needed + ` || exec 3<` + needed + `; exec sleep 100000'

@@ -21,8 +21,9 @@ import (
 // Journal is a directory that has the changes which can still be undone, and the files that they have replaced. One
 // goroutine at a time may use it.
 type Journal struct {
-	Dir  string
-	Root string // prefix of the host's paths
+	Dir          string
+	Root         string // prefix of the host's paths
+	IsMountPoint MountPoints
 }
 
 // The entries of a Journal. Its directories have each file at its whole path.
@@ -227,6 +228,8 @@ func (j Journal) undo(ctx context.Context, c Change, modified int64, aside strin
 		}
 	}
 	switch {
+	case j.IsMountPoint.has(file) && (c.Was == nil || !isDir(now)): // a service has come to use it since
+		return nil
 	case c.Was != nil:
 		if now != nil && !isDir(now) {
 			if err := host.remove(file); err != nil {

@@ -52,6 +52,12 @@ type Part struct {
 	EditsSince time.Time
 }
 
+// MountPoints reports whether a service has something mounted at a path of the host. To remove or replace that would detach
+// the mount in the service's namespace. nil means that there are none.
+type MountPoints func(at string) bool
+
+func (is MountPoints) has(at string) bool { return is != nil && is(at) }
+
 // Merge is a copy and the host that is to get it.
 type Merge struct {
 	Copy     string // the directory
@@ -59,7 +65,8 @@ type Merge struct {
 	Packages dpkg.Files
 	Owners   Owners
 	// Untouchable are paths of the host that stay as they are, such as volumes.
-	Untouchable inventory.Paths
+	Untouchable  inventory.Paths
+	IsMountPoint MountPoints
 	// IsReplacement says that the host becomes like the copy's, also in its SSH keys and its rules for sudo.
 	IsReplacement bool
 	// Patches are those of the copy's host. No other file of a package is replaced, except for configuration files.
@@ -294,6 +301,9 @@ func (w *planner) packaged(p pair) (dpkg.File, bool) {
 // mayReplace reports whether a mode lets the copy's file take the place of the host's, which differs.
 func (w *planner) mayReplace(p pair, mode Mode) bool {
 	f, isPackages := w.packaged(p)
+	if w.IsMountPoint.has(p.onHost) {
+		return false
+	}
 	if !isPackages {
 		return mode.replaces() && !w.isEdited(p)
 	}
@@ -354,7 +364,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 	case !isDir(p.ours):
 		_, isPackages := w.packaged(p)
 		isGone = w.Removed.Has(p.at) && w.Mode.replaces() || removes && !isPackages && !w.isShipped(p) && !w.isEdited(p)
-		if isGone {
+		if isGone = isGone && !w.IsMountPoint.has(p.onHost); isGone {
 			w.add(Remove, p, nil)
 		}
 		return isGone, nil
@@ -363,7 +373,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 	}
 	names, err := w.names(p)
 	_, isPackages := w.Packages.At(p.onHost)
-	isGone = removes && (!isPackages || p.theirs != nil)
+	isGone = removes && (!isPackages || p.theirs != nil) && !w.IsMountPoint.has(p.onHost)
 	for _, name := range names {
 		next := w.below(p, name)
 		if next.ours != nil && isDir(next.ours) && next.ours.Dev != p.ours.Dev { // a mount point

@@ -97,6 +97,14 @@ func (h *Host) mountsAt(name, dir string) bool {
 	})
 }
 
+// IsMountPoint reports whether a workload has a volume mounted at a path of this host, or below it.
+func (h *Host) IsMountPoint(path string) bool {
+	return slices.ContainsFunc(h.Store.All(), func(r records.Record) bool {
+		isBelow := func(v workload.Volume) bool { return mounts.Below(path, filepath.Join(Rootfs(r.Spec), v.Inside)) }
+		return r.State != records.Gone && r.Spec.Traits().Sandboxed && slices.ContainsFunc(r.Spec.Volumes, isBelow)
+	})
+}
+
 // madePoint reports whether drover made a directory in the workload's root for another one's volume.
 func (h *Host) madePoint(s workload.Spec, dir string) bool {
 	return h.anyOther(s.Name, func(r records.Record) bool {

@@ -55,7 +55,7 @@ func (c *Controller) newArrival(t *target, o Outline) *Arrival {
 		began: time.Now(), since: t.since, c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
 		merge: install.Merge{
 			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.OwnersFor(o.Names, install.ReadNames(c.root)),
-			Untouchable: t.untouchable, IsReplacement: t.isReplacement, Patches: o.Patches,
+			Untouchable: t.untouchable, IsMountPoint: c.here.IsMountPoint, IsReplacement: t.isReplacement, Patches: o.Patches,
 		},
 	}
 }
@@ -247,7 +247,7 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 }
 
 func (c *Controller) journal() install.Journal {
-	return install.Journal{Dir: filepath.Join(c.dir(), "journal"), Root: c.root}
+	return install.Journal{Dir: filepath.Join(c.dir(), "journal"), Root: c.root, IsMountPoint: c.here.IsMountPoint}
 }
 
 // Sync flushes the local files that have arrived to the disks.

@@ -460,3 +460,32 @@ func TestNoFileTakesThePlaceOfALinkToAVolume(t *testing.T) {
 		fresh.has("/var/lib/db/17/rows", "data")
 	}
 }
+
+func TestNoDirectoryIsRemovedAtWhichAServiceHasAVolumeMounted(t *testing.T) {
+	old, fresh := twoHosts(t)
+	mounts := func() {
+		fresh.must(fresh.here.Store.Put(records.Record{
+			Spec: workload.Spec{Name: "job", Kind: workload.Run, Volumes: []workload.Volume{{Host: "/srv/job", Inside: "/data"}}}, State: workload.Running, Epoch: 1,
+		}))
+	}
+	isThere := func(after string) {
+		t.Helper()
+		if !files.Exists(fresh.root + "/data") {
+			t.Fatalf("it has gone with %s", after)
+		}
+	}
+	old.write("/data/file", "x")
+	old.run("web")
+	old.run("db")
+	m, err := old.begin("web", fresh)
+	old.must(err)
+	m.pass(mirror.Running)
+	mounts()
+	m.rollBack()
+	isThere("a rollback")
+
+	old.moveTo("web", fresh)
+	old.must(os.RemoveAll(old.root + "/data"))
+	old.moveTo("db", fresh)
+	isThere("the source's")
+}

@@ -60,8 +60,10 @@ type sorter struct {
 
 	others []other
 	// except covers what is offered to it in no case: volumes, what stays, and what follows other services.
-	except    inventory.Paths
-	volumes   inventory.Paths
+	except  inventory.Paths
+	volumes inventory.Paths
+	// made are the mount points that drover has made for workloads.
+	made      inventory.Paths
 	histories map[inventory.Path]history
 }
 
@@ -192,6 +194,7 @@ func (s *sorter) addVolumes(sub subject, all []records.Record) {
 	for _, r := range all {
 		if r.State != records.Gone {
 			add(r.Spec)
+			s.made = s.made.With(inventory.PathsOf(slices.Concat(r.Place.Points, r.Place.Stubs)...))
 		}
 	}
 	for _, dir := range dirs {
@@ -280,7 +283,9 @@ func (s *sorter) parts(since inventory.Generation) []inventory.Item {
 		}
 	}
 	except := s.except.With(inner, s.checkpoints())
-	items := s.c.inventory.Items(since, except)
+	items := slices.DeleteFunc(s.c.inventory.Items(since, except), func(item inventory.Item) bool {
+		return item.Files == 0 && s.made.Has(string(item.Path))
+	})
 	for _, p := range inner.All() {
 		if !s.c.inventory.ChangedSince(string(p), since) {
 			continue
