@@ -87,11 +87,13 @@ func moveZoo(t *testing.T, chosen []zooProgram, way zooWay, rounds int) (rows []
 		o.With = zooExtras
 	}
 	s := newClusterOf(t, o)
+	var earlier []string
 	for i, p := range chosen {
-		r := &zooRun{zooProgram: p, s: s, address: fmt.Sprint("10.77.0.", 100+i), asUnit: way != byDrover, crowded: way == asCrowdedUnit}
+		r := &zooRun{zooProgram: p, s: s, earlier: earlier, address: fmt.Sprint("10.77.0.", 100+i), asUnit: way != byDrover, crowded: way == asCrowdedUnit}
 		figures := "FAILED | | | |"
 		t.Run(p.name, func(t *testing.T) { figures = r.moves(t, rounds) })
 		rows = append(rows, fmt.Sprintf("| %s | %s |", p.name, figures))
+		earlier = slices.Concat(earlier, r.stays, r.found)
 	}
 	return rows
 }
@@ -118,6 +120,7 @@ type zooRun struct {
 	asUnit  bool
 	crowded bool
 	found   []string // directories that have moved with it
+	earlier []string // what the programs before it have left on alpha
 }
 
 // moves starts the program on alpha and moves it there and back so often. It returns what a row of figures says of that.
@@ -307,7 +310,11 @@ func (l *load) end(t *testing.T) (answers int, longest time.Duration) {
 	return answers, l.longest
 }
 
-// isOf says of a line of a snapshot's difference that it is a file that the program leaves on the host it was started on.
+// isOf says of a line of a snapshot's difference that it is a file that the program leaves on the host it was started on,
+// or a local file that it has taken along: one that stays, or one that an earlier program has left unclaimed.
 func (r *zooRun) isOf(line string) bool {
-	return slices.ContainsFunc(slices.Concat(r.stays, r.found), func(at string) bool { return strings.Contains(line, " alpha: file "+at) })
+	among := func(host string, paths ...[]string) bool {
+		return slices.ContainsFunc(slices.Concat(paths...), func(at string) bool { return strings.Contains(line, host+": file "+at) })
+	}
+	return among("alpha", r.stays, r.found) || among("beta", r.stays, r.earlier)
 }

@@ -44,11 +44,8 @@ func TestDamagedAndUnrestorablePoints(t *testing.T) {
 	c := fixture.New(t, cluster.Options{Workers: three, With: []string{"jq"}})
 	m := mishaps{t, &field{Cluster: c}}
 	m.everywhere("touch " + needed)
-	for _, host := range three {
-		m.do("drover decide " + host + " --stay " + needed)
-	}
 	m.on("alpha", "mkdir /srv/web; seq 50000 >/srv/web/archive")
-	m.do(`drover run web --host alpha --volume /srv/web:/data -- sh -c 'echo start >>/data/starts
+	m.do(`drover run web --host alpha --no-find-volumes --volume /srv/web:/data -- sh -c 'echo start >>/data/starts
 			test ! -e ` + needed + ` || exec 3<` + needed + `; exec sleep 100000'
 		drover protect web --every 1h --copies 2 --auto --lease 5m`)
 
