@@ -162,7 +162,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
 	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one in the same subnet)")
 	flags.StringArrayVar(&volumes, "volume", nil, "host directory or file to mount, as HOST:INSIDE[:ro][:shared]; a missing directory is created; moves with the service unless shared (repeatable)")
-	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the service's directories; move only those named by --volume")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "take no local files along, and only the volumes that are named")
 	flags.StringArrayVar(&vars, "env", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
 	flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines, or - for standard input; --env takes precedence")
 	flags.StringVar(&spec.User, "user", "", "USER[:GROUP], as names or numbers; names are resolved in the service's root directory (default: the image's user, or 0:0)")

@@ -32,7 +32,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the service, as PATH[:shared]; moves with the service unless shared (repeatable)")
 	flags.StringArrayVar(&t.given.Jobs, "job", nil, jobUsage)
 	flags.StringArrayVar(&t.given.Accepted, "accept", nil, acceptUsage)
-	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the service's directories, start files and jobs; move only those that are named")
+	flags.BoolVar(&t.noFind, "no-find-volumes", false, "take no local files along, and only the volumes and jobs that are named")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
 	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the service, such as 10.0.0.51/24")
