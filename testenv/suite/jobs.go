@@ -182,7 +182,7 @@ func with(variable string, lines ...[]string) []string {
 // onKernel returns the lines for all parts of a kernel's test. The parts of the second need systemd.
 func onKernel(test string) []string {
 	args := "./testenv/vm -run '^" + test + "$' -parts "
-	return slices.Concat(once(args+"memory,rollback,limits,network,failover"), once(args+"unit,docker"))
+	return slices.Concat(once(args+"memory,rollback,limits,network,local,failover"), once(args+"unit,docker"))
 }
 
 // raceShards returns the lines that run all unit tests with the race detector.

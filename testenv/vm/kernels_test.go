@@ -29,7 +29,8 @@ var trackers = map[vm.Kernel]string{vm.Debian12: "softdirty", vm.Debian13: "wp",
 type part struct {
 	name     string
 	run      func(*testing.T, *site)
-	programs []string // beside drover
+	before   func(*testing.T, *vm.Machine) // runs outside the machine, or is nil
+	programs []string                      // beside drover
 	systemd  bool
 	with     []string
 }
@@ -41,6 +42,7 @@ var parts = []part{
 	{name: "network", run: aConnectionFollowsInAClusterNetwork, programs: []string{"./testenv/victims/traffic"}},
 	{name: "unit", run: aHardenedUnitKeepsItsLimits, systemd: true},
 	{name: "docker", run: aContainerKeepsItsProfileAndItsLimits, systemd: true, with: []string{"docker", "apparmor"}},
+	{name: "local", run: localFilesComeAlong, before: theWatchReports},
 	{name: "failover", run: aWorkloadFailsOver},
 }
 
@@ -77,6 +79,11 @@ func testKernel(t *testing.T, k vm.Kernel, offset int) {
 		m := started(t, func() (*vm.Machine, error) {
 			return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072, With: o.With})
 		})
+		for _, p := range chosen {
+			if p.before != nil {
+				p.before(t, m)
+			}
+		}
 		installPrograms(t, m, append(packages, built.Drover))
 		runTests(t, m, thisPackage, "^"+t.Name()+"$", insideEnv, "-parts", strings.Join(names, ","))
 		return

@@ -21,14 +21,14 @@ import (
 )
 
 // ownPids gives each boot of each host a range of pids that no other has had, because an adopted tree needs its pids free
-// on a target.
+// on a target. The counter is in /boot, which stays with its host.
 const ownPids = `cat > /etc/systemd/system/own-pids.service <<'END'
 [Unit]
 DefaultDependencies=no
 Before=sysinit.target
 [Service]
 Type=oneshot
-ExecStart=sh -c 'n=$$(($$(cat /var/lib/own-pids) + 30000)); echo $$n > /var/lib/own-pids; echo $$n > /proc/sys/kernel/ns_last_pid'
+ExecStart=sh -c 'n=$$(($$(cat /boot/own-pids) + 30000)); echo $$n > /boot/own-pids; echo $$n > /proc/sys/kernel/ns_last_pid'
 [Install]
 WantedBy=sysinit.target
 END
@@ -44,7 +44,7 @@ func serviceClusterOf(t *testing.T, drover, script string) *fixture.Cluster {
 	t.Helper()
 	s := newClusterOf(t, cluster.Options{Drover: drover, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
 	for i, m := range s.Workers {
-		fixture.Check(t, os.WriteFile(m.Path("/var/lib/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644))
+		fixture.Check(t, os.WriteFile(m.Path("/boot/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644))
 		on(t, m, ownPids+"\n"+script)
 	}
 	return s

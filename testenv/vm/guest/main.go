@@ -40,11 +40,11 @@ func begin() error {
 		{"mount devices", func() error { return mount("devtmpfs", "/dev") }},
 		{"load the modules for the disks", loadModules},
 		{"change to the disk", changeRoot},
+		{"make a test bed of the disk", makeTestbed},
 		{"mount the system's file systems", mountSystem},
 		{"let the kernel load modules", offerModules},
 		{"apply Debian's defaults", applyDefaults},
 		{"start the loopback interface", startLoopback},
-		{"make a test bed of the disk", makeTestbed},
 	} {
 		if err := step.run(); err != nil {
 			return fmt.Errorf("%s: %w", step.does, err)
@@ -153,7 +153,15 @@ func startLoopback() error {
 const testbed = "/testbed"
 
 // makeTestbed lets test hosts run in the machine: its disk is a copy of their root file system, and serves as that too.
+// The bed is stored below /run, which each host covers. Otherwise a host would have all hosts' files among its own.
 func makeTestbed() error {
+	const stored = "/run" + testbed
+	if err := errors.Join(os.MkdirAll(stored, 0o755), os.MkdirAll(testbed, 0o755)); err != nil {
+		return err
+	}
+	if err := unix.Mount(stored, testbed, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
 	root := filepath.Join(testbed, "rootfs")
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return err
