@@ -80,11 +80,8 @@ func TestProgramsComeAlong(t *testing.T) {
 		noStore = "! test -e /var/lib/drover/workloads/app/output/.programs"
 	)
 	s := newCluster(t)
-	upgrade := func(m *cluster.Member, to string) { // as a package manager does
-		hosttest.Run(t, m.Host, "sh", "-ec", `f=$(echo `+libc+`); cp -p $f $f.new; printf %s "$0" >> $f.new; mv $f.new $f`, to)
-	}
-	upgrade(s.Alpha, "v1")
-	upgrade(s.Beta, "-v2")
+	upgrade(t, s.Alpha, "v1", libc)
+	upgrade(t, s.Beta, "-v2", libc)
 	hosttest.Run(t, s.Alpha.Host, "install", "-D", "/usr/bin/dash", "/opt/my app/sh")
 	staysOnEach(t, s, "/opt/my app")
 	s.Remember(t)
@@ -116,14 +113,14 @@ func TestProgramsComeAlong(t *testing.T) {
 
 	t.Log("the host upgrades a file that a copy covers")
 	s.Move(t, "app", "beta")
-	upgrade(s.Beta, "v3")
+	upgrade(t, s.Beta, "v3", libc)
 	s.Move(t, "app", "alpha")
 	obeys(t, s, s.Alpha, "app", mapped, "v1")
 
 	t.Log("the source has deleted the program and replaced the library")
 	runObedient(t, s, "old", "--", "/opt/my app/sh")
 	s.Move(t, "app", "beta")
-	upgrade(s.Alpha, "v4")
+	upgrade(t, s.Alpha, "v4", libc)
 	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/opt/my app")
 	finds(t, doctorAccepts(t, s, "old", "beta"), "GO files alpha", "libc.so.6") // the source finds what has no name
 	s.Move(t, "old", "beta")

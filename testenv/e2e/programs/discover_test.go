@@ -98,7 +98,7 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 
 // staleOnesAreRestarted patches a library of redis on beta, and returns the workloads there with the old one.
 func staleOnesAreRestarted(t *testing.T, s *fixture.Cluster) {
-	const patch = `f=$(readlink -f /usr/lib/*/liblzf.so.1) && cp $f $f.new && echo patched >> $f.new && mv $f.new $f`
+	patch := hosttest.Upgrade("patched", "$(readlink -f /usr/lib/*/liblzf.so.1)")
 	s.Do(t, "rm", "box", "--force") // it would only add moves
 	s.Do(t, "run", "kv", "--host", "beta", "--", "redis-server", "--port", "6401", "--save", "")
 	s.Do(t, "uncordon", "alpha")

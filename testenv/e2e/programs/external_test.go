@@ -42,11 +42,13 @@ while True:
     threading.Thread(target=serve, args=(door.accept()[0],)).start()
 `
 
-// withSSSD starts an SSSD that serves the host's own users, among them one whose comment is the host's name.
+// withSSSD starts an SSSD that serves the host's own users, and two whose comment is the host's name. Those are no local
+// accounts, which a move would bring.
 const withSSSD = `umask 077
 printf '[sssd]\nservices = nss\ndomains = example\n[domain/example]\nid_provider = proxy\nproxy_lib_name = files\nauth_provider = none\n' > /etc/sssd/sssd.conf
-for n in 1 2; do echo "user$n:x:500$n:500$n:$(hostname):/:/bin/false"; done >> /etc/passwd
-systemctl restart sssd`
+{ cat /etc/passwd; for n in 1 2; do echo "user$n:x:500$n:500$n:$(hostname):/:/bin/false"; done; } | install -m 644 /dev/stdin /run/directory
+printf '[Service]\nBindReadOnlyPaths=/run/directory:/etc/passwd\n' | install -Dm 644 /dev/stdin /run/systemd/system/sssd.service.d/users.conf
+systemctl daemon-reload; systemctl restart sssd`
 
 // tiedTree is a connection with that program, or another that answers a line with a line.
 type tiedTree struct {

@@ -78,3 +78,14 @@ func TestAdoptedTreesOutliveARollingUpgrade(t *testing.T) {
 		t.Errorf("after an upgrade beneath it and a move it has the library %s, or the host has lost its own", version)
 	}
 }
+
+func TestAProgramThatWasBuiltByHandStartsOnTheNextHostToo(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, "printf mine >>/usr/sbin/nginx; systemctl start nginx")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
+	s.LeaveClients(t, "web")
+	s.Move(t, "web", "beta")
+	if got := on(t, s.Beta, "systemctl restart nginx; tail -c 4 /proc/$(cat /run/nginx.pid)/exe"); got != "mine" {
+		t.Errorf("after a restart its program ends in %q", got)
+	}
+}

@@ -11,13 +11,14 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
 // upgrade replaces files by longer ones, as a package manager does.
 func upgrade(t *testing.T, m *cluster.Member, version, files string) {
 	t.Helper()
-	on(t, m, `for f in `+files+`; do cp -p $f $f.new; printf %s `+version+` >> $f.new; mv $f.new $f; done`)
+	on(t, m, hosttest.Upgrade(version, files))
 }
 
 // versionOf returns the end of the C library that the only process with that command line has mapped.

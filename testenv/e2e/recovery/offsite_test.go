@@ -163,7 +163,7 @@ func (f *farField) recoversOnANewMachine() {
 	}
 	hosttest.Install(t, "./cmd/drover", "/usr/local/bin/drover", vesta)
 	hosttest.Shell(t, vesta, `systemd-sysusers drover.conf; mkdir -p /media/safe; echo 10.77.0.21 vesta >>/etc/hosts
-for f in /usr/lib/*/libz.so.1.* /usr/lib/postgresql/*/bin/postgres; do cp -a $f $f.new; echo newer >>$f.new; mv $f.new $f; done`)
+`+hosttest.Upgrade("newer", "/usr/lib/*/libz.so.1.* /usr/lib/postgresql/*/bin/postgres"))
 	fixture.Check(f.t, os.WriteFile(vesta.Path("/media/safe/recovery.key"), []byte(key), 0o600))
 	f.giveCredentials(vesta)
 

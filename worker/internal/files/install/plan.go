@@ -48,6 +48,8 @@ type Part struct {
 	Shipped, Removed inventory.Paths
 	// IsKnown says that the host's version is an earlier one of the copy's, so that nobody needs it afterwards.
 	IsKnown bool
+	// IsTaken says that an operator has asked for it. Its patches then replace any version of a package's file.
+	IsTaken bool
 	// EditsSince, if it is not zero, keeps the files that were written on the host after that time, and after the copy's.
 	EditsSince time.Time
 }
@@ -308,7 +310,17 @@ func (w *planner) mayReplace(p pair, mode Mode) bool {
 		return mode.replaces() && !w.isEdited(p)
 	}
 	base := w.Patches[inventory.Path(p.at)]
-	return base != "" && base == f.RecordedSum(p.onHost) && (w.isShipped(p) || w.IsKnown || w.brought[p.at]) && (mode.replaces() || w.IsReplacement)
+	switch {
+	case base == "":
+		return false
+	case w.IsTaken:
+		return true
+	case base != f.RecordedSum(p.onHost):
+		return false
+	case w.isShipped(p), w.IsKnown, w.brought[p.at]:
+		return mode.replaces() || w.IsReplacement
+	}
+	return w.IsReplacement && !w.isEdited(p)
 }
 
 func (w *planner) add(do Action, p pair, to *mirror.Attributes) *Change {

@@ -129,7 +129,7 @@ func TestEachPathHasAClassAndAnItem(t *testing.T) {
 		{"/etc/nginx/sites-enabled/shop", Ordinary, "/etc/nginx"},
 		{"/etc/postgresql/17/main/pg_hba.conf", Ordinary, "/etc/postgresql/17/main"},
 		{"/etc/sysctl.d/90-db.conf", System, "/etc/sysctl.d/90-db.conf"},
-		{"/etc/pam.d/common-auth", Identity, "/etc/pam.d/common-auth"},
+		{"/etc/pam.d/common-auth", Bound, "/etc/pam.d/common-auth"},
 		{"/etc/cron.d/backup", Identity, "/etc/cron.d/backup"},
 		{"/etc/systemd/system/shop.service", System, "/etc/systemd/system/shop.service"},
 		{"/etc/systemd/system/shop.service.d/zz-drover.conf", Identity, "/etc/systemd/system/shop.service.d"},

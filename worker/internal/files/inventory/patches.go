@@ -8,7 +8,7 @@ import (
 )
 
 // Patches has, by path, the sum that a package has recorded for a file which somebody has edited since. The edit suits
-// another host whose package has the same sum. Configuration files and compiled programs are none.
+// another host whose package has the same sum. Configuration files are none.
 type Patches map[Path]string
 
 // Patches returns all of the host's.
@@ -31,7 +31,7 @@ func (inv *Inventory) Patches() (all Patches) {
 
 	packages := inv.Packages()
 	for _, at := range edited {
-		if f, has := packages.At(at); has && !f.Conffile && !isCompiled(inv.cfg.Root+at) {
+		if f, has := packages.At(at); has && !f.Conffile {
 			if all == nil {
 				all = Patches{}
 			}
@@ -41,8 +41,9 @@ func (inv *Inventory) Patches() (all Patches) {
 	return all
 }
 
-func isCompiled(file string) bool {
-	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+// IsCompiled reports whether a file of the host is a program or a library in machine code.
+func (inv *Inventory) IsCompiled(at Path) bool {
+	f, err := os.OpenFile(inv.cfg.Root+string(at), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return false
 	}

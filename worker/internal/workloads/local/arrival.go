@@ -73,7 +73,7 @@ func (a *Arrival) accept(o Offer, v verdict) {
 		since = a.since
 	}
 	a.parts[o.Path] = install.Part{
-		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, EditsSince: since,
+		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, IsTaken: o.IsTaken, EditsSince: since,
 		Except: inventory.PathsOf(o.Except...), Shipped: inventory.PathsOf(o.Shipped...), Removed: inventory.PathsOf(o.Removed...),
 	}
 	a.paths.Add(string(o.Path))

@@ -123,18 +123,54 @@ func TestNamesInTheHostsFileMoveByEntry(t *testing.T) {
 	}
 }
 
+// installRecordedNode is installNode with the sums of its files.
+func (h *host) installRecordedNode(text string) {
+	h.installNode(text)
+	h.write("/var/lib/dpkg/info/node.md5sums", fmt.Sprintf("%[1]x  usr/bin/node\n%[1]x  usr/share/node/page\n", md5.Sum([]byte(text))))
+}
+
 func TestAnEditOfAPackagesScriptGoesOnlyToTheSameVersion(t *testing.T) {
-	const program = "\x7fELF"
 	for version, want := range map[string]string{"1": "mended", "2": "2"} {
 		old, fresh := twoHosts(t)
-		for h, text := range map[*host]string{old: "1", fresh: version} {
-			h.installNode(text)
-			h.write("/var/lib/dpkg/info/node.md5sums", fmt.Sprintf("%[1]x  usr/bin/node\n%[1]x  usr/share/node/page\n", md5.Sum([]byte(text))))
-		}
-		old.write("/usr/share/node/page", "mended", "/usr/bin/node", program)
+		old.installRecordedNode("1")
+		fresh.installRecordedNode(version)
+		old.write("/usr/share/node/page", "mended")
 		old.run("web")
 		old.moveTo("web", fresh)
-		fresh.has("/usr/share/node/page", want, "/usr/bin/node", version)
+		fresh.has("/usr/share/node/page", want)
+	}
+}
+
+func TestARebuiltProgramReplacesThePackagesOrNeedsADecision(t *testing.T) {
+	const program, rebuilt = "/usr/bin/node", "\x7fELF"
+	for name, c := range map[string]struct {
+		version      string
+		isBusy, asks bool
+	}{
+		"a replacement":   {version: "1"},
+		"another version": {version: "2", asks: true},
+		"a busy host":     {version: "1", isBusy: true, asks: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, target := twoHosts(t)
+			old.installRecordedNode("1")
+			target.installRecordedNode(c.version)
+			old.write(program, rebuilt)
+			old.run("web")
+			old.noteOpen("web", []workerapi.File{{Path: program}})
+			if c.isBusy {
+				target.run("db")
+			}
+			if c.asks {
+				if _, err := old.begin("web", target); !strings.Contains(errs.NextOf(err), "--take "+program) {
+					t.Fatalf("the move is answered with %v", err)
+				}
+				target.has(program, c.version)
+				old.must(old.Decide(t.Context(), workerapi.LocalDecisions{Take: []string{program}}))
+			}
+			old.moveTo("web", target)
+			target.has(program, rebuilt)
+		})
 	}
 }
 

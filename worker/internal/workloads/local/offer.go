@@ -46,6 +46,8 @@ type Offer struct {
 	// Shipped and Removed are those of install.Part.
 	Shipped []inventory.Path `json:"shipped,omitempty"`
 	Removed []inventory.Path `json:"removed,omitempty"`
+	// Rebuilt are its patches that are compiled programs or libraries.
+	Rebuilt inventory.Patches `json:"rebuilt,omitempty"`
 
 	// IsGone says that the host had it once, and has nothing there now.
 	IsGone bool `json:"gone,omitempty"`

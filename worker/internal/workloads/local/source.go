@@ -12,6 +12,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/install"
 	"drover/worker/internal/files/inventory"
+	"drover/worker/internal/host/mounts"
 )
 
 // outline lists all that a subject is offered now.
@@ -31,8 +32,20 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 		o.Adjustments = c.inventory.Adjustments(s.except)
 	}
 	s.describe(o.Offers)
+	c.noteRebuilt(o)
 	o.Offers = append(o.Offers, s.gone()...)
 	return o, s, generation, nil
+}
+
+// noteRebuilt gives each offer of an outline its patches that are compiled.
+func (c *Controller) noteRebuilt(o Outline) {
+	for at, base := range o.Patches {
+		i := slices.IndexFunc(o.Offers, func(offer Offer) bool { return mounts.Below(string(offer.Path), string(at)) })
+		if i >= 0 && base != "" && c.inventory.IsCompiled(at) {
+			o.Offers[i].Rebuilt = orEmpty(o.Offers[i].Rebuilt)
+			o.Offers[i].Rebuilt[at] = base
+		}
+	}
 }
 
 // Inspect adds the outline of a tree's local files to its inventory. It returns findings, and the paths that are offered.
@@ -44,7 +57,12 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	if !w.Spec.Traits().OwnRoot {
 		c.noteOpen(w.Name, inv.Files)
 	}
-	o, s, _, err := c.outline(ctx, subject{spec: inv.Spec, cgroup: w.Cgroup})
+	sub := subject{spec: inv.Spec, cgroup: w.Cgroup}
+	o, s, _, err := c.outline(ctx, sub)
+	if err == nil && !w.Spec.Traits().OwnRoot && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return c.isPatched(f.Path) }) {
+		c.noteOpen(w.Name, inv.Files) // the inventory may not have known of the patch
+		o, s, _, err = c.outline(ctx, sub)
+	}
 	if err != nil {
 		return nil, inventory.Paths{}, err
 	}
@@ -59,6 +77,12 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	return s.ties(inv.Host), offered, err
 }
 
+// isPatched reports whether somebody has changed a package's file.
+func (c *Controller) isPatched(at string) bool {
+	_, isPackages := c.inventory.Packages().At(at)
+	return isPackages && c.inventory.IsLocal(at)
+}
+
 // noteOpen adds the files that a tree has open or mapped to its claims. It may have opened them before the watch began.
 func (c *Controller) noteOpen(name string, open []workerapi.File) {
 	var paths, programs []inventory.Path
@@ -67,6 +91,8 @@ func (c *Controller) noteOpen(name string, open []workerapi.File) {
 		case item == "", inventory.ClassOf(item) == inventory.Identity:
 		case !inventory.IsPackageArea(f.Path):
 			paths = append(paths, placeOf(f.Path))
+		case c.isPatched(f.Path):
+			paths = append(paths, inventory.Path(f.Path))
 		case strings.Contains(f.Path, "bin/") || strings.Contains(f.Path, "/libexec/"):
 			programs = append(programs, inventory.Path(f.Path))
 		}

@@ -153,6 +153,11 @@ func (t *target) holding(o Offer) holding {
 		_, err := os.Lstat(t.c.root + string(p))
 		return err == nil
 	})
+	for p, base := range o.Rebuilt {
+		if f, isPackages := has.Packages().At(string(p)); isPackages {
+			h.hasProgram, h.isOtherVersion = true, h.isOtherVersion || f.RecordedSum(string(p)) != base
+		}
+	}
 	h.clashes = func() []inventory.Path {
 		if o.Digests == nil && item.Files > 0 {
 			return []inventory.Path{o.Path}
