@@ -4,11 +4,12 @@ metadata: {name: drover-moving}
 spec:
   matchConstraints:
     resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [pods]}]
-    objectSelector: {matchExpressions: [{key: drover.dev/role, operator: In, values: [leaving, arriving]}]}
+    objectSelector: {matchExpressions: [{key: drover.dev/role, operator: In, values: [leaving, arriving, left]}]}
   validations:
-    # A pod that still waits for its first replacement may go.
+    # A pod that has been left may go, and one that still waits for its first replacement.
     - expression: >-
         request.operation != 'DELETE' || has(oldObject.metadata.deletionTimestamp) ||
+        oldObject.metadata.labels['drover.dev/role'] == 'left' ||
         oldObject.metadata.labels['drover.dev/role'] == 'leaving' && !oldObject.metadata.?annotations['drover.dev/reserves'].hasValue() &&
         !oldObject.metadata.?annotations['drover.dev/move'].orValue('').contains('"next":')
       message: drover is moving this pod
