@@ -6,10 +6,7 @@ import (
 	"maps"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -17,67 +14,8 @@ import (
 	"drover/internal/linux/owned"
 	"drover/worker/internal/files/inventory"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/host/dpkg"
 	"drover/worker/internal/host/mounts"
 )
-
-// Mode says how far a part of the copy prevails over the host's own files.
-type Mode int
-
-const (
-	// Add brings only the files that the host lacks.
-	Add Mode = iota + 1
-	// Match is for a part that the host seems to have. It is Add, but gives equal files the copy's times.
-	Match
-	// Replace also replaces those that differ.
-	Replace
-	// Exact also removes the host's other local files, and undoes its edits of packages' settings.
-	Exact
-)
-
-// replaces reports whether a mode changes what the host has.
-func (m Mode) replaces() bool { return m >= Replace }
-
-// Part is a file or directory of the copy.
-type Part struct {
-	Path string
-	Mode Mode
-	// Except is neither in the copy, nor changed on the host.
-	Except inventory.Paths
-	// Shipped are the settings in it that are as a package has installed them. Removed are those that were deleted.
-	Shipped, Removed inventory.Paths
-	// IsKnown says that the host's version is an earlier one of the copy's, so that nobody needs it afterwards.
-	IsKnown bool
-	// IsTaken says that an operator has asked for it. Its patches then replace any version of a package's file.
-	IsTaken bool
-	// EditsSince, if it is not zero, keeps the files that were written on the host after that time, and after the copy's.
-	EditsSince time.Time
-}
-
-// MountPoints reports whether a service has something mounted at a path of the host. To remove or replace that would detach
-// the mount in the service's namespace. nil means that there are none.
-type MountPoints func(at string) bool
-
-func (is MountPoints) has(at string) bool { return is != nil && is(at) }
-
-// Merge is a copy and the host that is to get it.
-type Merge struct {
-	Copy     string // the directory
-	Root     string // prefix of the host's paths
-	Packages dpkg.Files
-	Owners   Owners
-	// Untouchable are paths of the host that stay as they are, such as volumes.
-	Untouchable  inventory.Paths
-	IsMountPoint MountPoints
-	// IsReplacement says that the host becomes like the copy's, also in its SSH keys and its rules for sudo.
-	IsReplacement bool
-	// Patches are those of the copy's host. No other file of a package is replaced, except for configuration files.
-	Patches inventory.Patches
-
-	brought      map[string]bool            // by earlier changes, and so to be kept equal in any mode
-	broughtTimes map[string]int64           // the mtimes that those got
-	linked       map[uint64]map[string]bool // the names of the copy's files that have several, by inode
-}
 
 // Plan is what a Merge would do.
 type Plan struct {
@@ -131,32 +69,6 @@ func (m *Merge) Plan(ctx context.Context, p *Plan, part Part, only []string) err
 		}
 	}
 	return errs.Wrap(err, "compare %s", part.Path)
-}
-
-// WithOtherNames adds the other names that Plan has seen for some of the copy's files.
-func (m *Merge) WithOtherNames(paths []string) []string {
-	for _, at := range paths {
-		if len(m.linked) == 0 {
-			break
-		}
-		if st := statOf(m.Copy + at); st != nil && st.Nlink > 1 {
-			paths = slices.AppendSeq(paths, maps.Keys(m.linked[st.Ino]))
-		}
-	}
-	return paths
-}
-
-func (m *Merge) noteName(at string, st *unix.Stat_t) {
-	if st.Nlink < 2 {
-		return
-	}
-	if m.linked == nil {
-		m.linked = map[uint64]map[string]bool{}
-	}
-	if m.linked[st.Ino] == nil {
-		m.linked[st.Ino] = map[string]bool{}
-	}
-	m.linked[st.Ino][at] = true
 }
 
 // compareOnly compares single paths. Of a directory that both have it compares only the attributes.
@@ -253,74 +165,6 @@ func (w *planner) comparePair(p pair, deep bool) error {
 		return w.planDirectory(p, deep)
 	}
 	return w.planFile(p)
-}
-
-// isLinkToVolume reports whether the host has a link at a path by which a service may reach its data. Whatever took its place
-// would be taken for that data.
-func (w *planner) isLinkToVolume(p pair) bool {
-	if p.ours == nil || p.ours.Mode&unix.S_IFMT != unix.S_IFLNK || !LeadsTo(w.Root, p.onHost, w.Untouchable) {
-		return false
-	}
-	return p.theirs == nil || p.theirs.Mode&unix.S_IFMT != unix.S_IFLNK || w.Mode != Exact
-}
-
-// LeadsTo reports whether a path leads through a symbolic link to one of some directories, or to one above it.
-func LeadsTo(root, at string, dirs inventory.Paths) bool {
-	real, err := filepath.EvalSymlinks(root + at)
-	real = strings.TrimPrefix(real, root)
-	return err == nil && real != at && (dirs.Has(real) || dirs.IsAbove(real))
-}
-
-func (w *planner) mode(p pair) Mode {
-	if w.brought[p.at] {
-		return Exact
-	}
-	return w.Mode
-}
-
-func (w *planner) isShipped(p pair) bool {
-	return inventory.IsShipped(w.Packages, w.Root, p.onHost, p.ours)
-}
-
-// isEdited reports whether somebody has written the host's file after Part.EditsSince, and after the copy's.
-func (w *planner) isEdited(p pair) bool {
-	modified := p.ours.Mtim.Nano()
-	switch {
-	case w.EditsSince.IsZero(), modified <= w.EditsSince.UnixNano(), p.theirs != nil && modified <= p.theirs.Mtim.Nano():
-		return false
-	case w.brought[p.at]:
-		return modified != w.broughtTimes[p.at]
-	}
-	return !w.Packages.WasInstalling(modified)
-}
-
-// packaged returns the package's file at a path of the host, unless it is a configuration file.
-func (w *planner) packaged(p pair) (dpkg.File, bool) {
-	f, has := w.Packages.At(p.onHost)
-	return f, has && !f.Conffile
-}
-
-// mayReplace reports whether a mode lets the copy's file take the place of the host's, which differs.
-func (w *planner) mayReplace(p pair, mode Mode) bool {
-	f, isPackages := w.packaged(p)
-	if w.IsMountPoint.has(p.onHost) {
-		return false
-	}
-	if !isPackages {
-		return mode.replaces() && !w.isEdited(p)
-	}
-	base := w.Patches[inventory.Path(p.at)]
-	switch {
-	case base == "":
-		return false
-	case w.IsTaken:
-		return true
-	case base != f.RecordedSum(p.onHost):
-		return false
-	case w.isShipped(p), w.IsKnown, w.brought[p.at]:
-		return mode.replaces() || w.IsReplacement
-	}
-	return w.IsReplacement && !w.isEdited(p)
 }
 
 func (w *planner) add(do Action, p pair, to *mirror.Attributes) *Change {
