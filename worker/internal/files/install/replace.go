@@ -69,7 +69,7 @@ func (w *planner) mayReplace(p pair, mode Mode) bool {
 	case base == "":
 		return false
 	case w.IsTaken:
-		return true
+		return !w.isEdited(p)
 	case base != f.RecordedSum(p.onHost):
 		return false
 	case w.isShipped(p), w.IsKnown, w.brought[p.at]:

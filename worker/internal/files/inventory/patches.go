@@ -1,12 +1,5 @@
 package inventory
 
-import (
-	"io"
-	"os"
-
-	"golang.org/x/sys/unix"
-)
-
 // Patches has, by path, the sum that a package has recorded for a file which somebody has edited since. The edit suits
 // another host whose package has the same sum. Configuration files are none.
 type Patches map[Path]string
@@ -39,15 +32,4 @@ func (inv *Inventory) Patches() (all Patches) {
 		}
 	}
 	return all
-}
-
-// IsCompiled reports whether a file of the host is a program or a library in machine code.
-func (inv *Inventory) IsCompiled(at Path) bool {
-	f, err := os.OpenFile(inv.cfg.Root+string(at), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	head, _ := io.ReadAll(io.LimitReader(f, 4)) // what cannot be read is no program
-	return string(head) == "\x7fELF"
 }

@@ -18,9 +18,9 @@ type holding struct {
 	isUntouched bool
 	// hasRemoved says that it has one of the offer's Removed files.
 	hasRemoved bool
-	// hasProgram says that a package has installed one of the offer's Rebuilt files. With isOtherVersion that is not the
-	// file which was replaced on the offer's host.
-	hasProgram, isOtherVersion bool
+	// isPackaged says that a package has installed one of the files that the offer patches. isOtherVersion says that it
+	// is not the version which was patched.
+	isPackaged, isOtherVersion bool
 	// user is a service of the target that uses it, and has not come from the offer's host, or "". With isVolume it is in
 	// that service's volume.
 	user     string
@@ -76,7 +76,8 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		return verdict{outcome: undecided}
 	case isEarlier && h.user == "":
 		return verdict{take, install.Exact, true}
-	case isAsked && !o.IsTaken && h.hasProgram && (h.isOtherVersion || !isReplacement): // others run it too, or it would go back
+	case isAsked && !o.IsTaken && h.isPackaged && (h.isOtherVersion || !isReplacement):
+		// The patch would undo an upgrade, or change a package for the target's own services.
 		return verdict{outcome: conflict}
 	case o.IsTaken, h.user == "" && (isReplacement || o.Claim == owned || h.isMergedFrom(o)):
 		return verdict{outcome: take, mode: prevailing(o)}

@@ -141,8 +141,28 @@ func TestAnEditOfAPackagesScriptGoesOnlyToTheSameVersion(t *testing.T) {
 	}
 }
 
-func TestARebuiltProgramReplacesThePackagesOrNeedsADecision(t *testing.T) {
-	const program, rebuilt = "/usr/bin/node", "\x7fELF"
+func TestAPatchedProgramReplacesThePackagesOrNeedsADecision(t *testing.T) {
+	t.Run("compiled", func(t *testing.T) { patchedProgramMoves(t, "\x7fELF") })
+	t.Run("a script", func(t *testing.T) { patchedProgramMoves(t, "#!/bin/sh") })
+}
+
+func TestARecoveryPatchesNoPackageOfAHostWithServices(t *testing.T) {
+	old, busy := twoHosts(t)
+	old.installRecordedNode("1")
+	busy.installRecordedNode("1")
+	old.write("/usr/bin/node", "patched")
+	old.run("web", "/usr/bin/node")
+	busy.run("db")
+	notes, done, err := busy.Restore(t.Context(), old.here.Store.Get("web"), nil, old.store("web"))
+	busy.must(err)
+	done()
+	if busy.has("/usr/bin/node", "1"); !strings.Contains(fmt.Sprint(notes), "/usr/bin/node") {
+		t.Errorf("the recovery does not name the file that has stayed: %v", notes)
+	}
+}
+
+func patchedProgramMoves(t *testing.T, rebuilt string) {
+	const program = "/usr/bin/node"
 	for name, c := range map[string]struct {
 		version      string
 		isBusy, asks bool

@@ -46,8 +46,6 @@ type Offer struct {
 	// Shipped and Removed are those of install.Part.
 	Shipped []inventory.Path `json:"shipped,omitempty"`
 	Removed []inventory.Path `json:"removed,omitempty"`
-	// Rebuilt are its patches that are compiled programs or libraries.
-	Rebuilt inventory.Patches `json:"rebuilt,omitempty"`
 
 	// IsGone says that the host had it once, and has nothing there now.
 	IsGone bool `json:"gone,omitempty"`
@@ -60,6 +58,8 @@ type Offer struct {
 	IsTaken     bool `json:"taken,omitempty"`
 
 	stamp stamp
+	// patches are those of the outline that lie in it. Only a target has them.
+	patches inventory.Patches
 }
 
 // Claim says how sure it is that a workload uses an item.
@@ -83,7 +83,26 @@ func ParseOutline(text []byte) (o Outline, err error) {
 			return o, err
 		}
 	}
+	o.assignPatches()
 	return o, validate(o.Offers)
+}
+
+// assignPatches gives each patch to the innermost offer that has its path.
+func (o Outline) assignPatches() {
+	offers := map[string]*Offer{}
+	for i := range o.Offers {
+		offers[string(o.Offers[i].Path)] = &o.Offers[i]
+	}
+	for file, base := range o.Patches {
+		at := string(file)
+		for offers[at] == nil && at != path.Dir(at) {
+			at = path.Dir(at)
+		}
+		if offer := offers[at]; offer != nil && base != "" {
+			offer.patches = orEmpty(offer.patches)
+			offer.patches[file] = base
+		}
+	}
 }
 
 // validate refuses offers that no host could have made. It sets their classes by this host's rules.

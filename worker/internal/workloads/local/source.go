@@ -12,7 +12,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/install"
 	"drover/worker/internal/files/inventory"
-	"drover/worker/internal/host/mounts"
 )
 
 // outline lists all that a subject is offered now.
@@ -32,20 +31,8 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 		o.Adjustments = c.inventory.Adjustments(s.except)
 	}
 	s.describe(o.Offers)
-	c.noteRebuilt(o)
 	o.Offers = append(o.Offers, s.gone()...)
 	return o, s, generation, nil
-}
-
-// noteRebuilt gives each offer of an outline its patches that are compiled.
-func (c *Controller) noteRebuilt(o Outline) {
-	for at, base := range o.Patches {
-		i := slices.IndexFunc(o.Offers, func(offer Offer) bool { return mounts.Below(string(offer.Path), string(at)) })
-		if i >= 0 && base != "" && c.inventory.IsCompiled(at) {
-			o.Offers[i].Rebuilt = orEmpty(o.Offers[i].Rebuilt)
-			o.Offers[i].Rebuilt[at] = base
-		}
-	}
 }
 
 // Inspect adds the outline of a tree's local files to its inventory. It returns findings, and the paths that are offered.
@@ -60,7 +47,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	sub := subject{spec: inv.Spec, cgroup: w.Cgroup}
 	o, s, _, err := c.outline(ctx, sub)
 	if err == nil && !w.Spec.Traits().OwnRoot && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return c.isPatched(f.Path) }) {
-		c.noteOpen(w.Name, inv.Files) // the inventory may not have known of the patch
+		c.noteOpen(w.Name, inv.Files) // the first call may have seen an outdated inventory, and missed the patch
 		o, s, _, err = c.outline(ctx, sub)
 	}
 	if err != nil {

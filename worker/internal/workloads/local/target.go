@@ -153,9 +153,9 @@ func (t *target) holding(o Offer) holding {
 		_, err := os.Lstat(t.c.root + string(p))
 		return err == nil
 	})
-	for p, base := range o.Rebuilt {
+	for p, base := range o.patches {
 		if f, isPackages := has.Packages().At(string(p)); isPackages {
-			h.hasProgram, h.isOtherVersion = true, h.isOtherVersion || f.RecordedSum(string(p)) != base
+			h.isPackaged, h.isOtherVersion = true, h.isOtherVersion || f.RecordedSum(string(p)) != base
 		}
 	}
 	h.clashes = func() []inventory.Path {
