@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"drover/internal/protocol"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/release"
 )
 
 // Here the services' first host is upgraded under them, and they move with the old release's keepers and records.
@@ -38,6 +40,24 @@ func TestEveryKindOutlivesAnUpgradeOfWorkersFirst(t *testing.T) {
 	s.each(t, "restart", s.restart)
 	s.each(t, "move", s.move)
 	s.lose(t, s.Alpha)
+}
+
+func TestAUnitWithLocalFilesMovesOnlyToAnUpgradedHost(t *testing.T) {
+	old, err := release.Build(t.Context(), previous, release.Drover)
+	fixture.Check(t, err)
+	s := &site{Cluster: fixture.New(t, cluster.Options{Drover: old, Systemd: true})}
+	fixture.Sh(t, s.Alpha.Host, `cp /usr/bin/sleep /usr/local/bin/nap
+		printf '[Service]\nExecStart=/usr/local/bin/nap 100000\n' >/etc/systemd/system/nap.service; systemctl start nap`)
+	s.Do(t, "adopt", "nap", "--unit", "nap", "--host", "alpha")
+	s.upgrade(t, s.Coordinators[0], s.Alpha)
+	if said := s.Ask(t, "migrate", "nap", "--to", "beta"); said.Code == 0 || !strings.Contains(said.String(), "/usr/local/bin/nap would stay behind") {
+		t.Fatalf("a move to the old release says %s", said)
+	}
+	fixture.Sh(t, s.Alpha.Host, "systemctl is-active nap")
+
+	s.upgrade(t, s.Beta)
+	s.Move(t, "nap", "beta")
+	fixture.Sh(t, s.Beta.Host, "systemctl restart nap; cmp /usr/bin/sleep /usr/local/bin/nap")
 }
 
 // other returns the one of alpha and beta on which a service does not run.

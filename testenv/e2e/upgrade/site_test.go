@@ -82,11 +82,19 @@ func newSiteOf(t *testing.T, commit, first string, only *regexp.Regexp) *site {
 	return s
 }
 
+// packageTally makes a package of the program, and installs that.
+const packageTally = `cd "$(mktemp -d)"; install -D ` + tally + ` p` + tally + `; mkdir p/DEBIAN
+printf 'Package: tally\nVersion: 1\nArchitecture: all\nMaintainer: drover\nDescription: counts\n' >p/DEBIAN/control
+dpkg-deb -Znone --build p; dpkg -i p.deb; rm -r "$PWD"`
+
 // equip installs the program and the units on all hosts, and the images on the first.
 func (s *site) equip(t *testing.T, first *cluster.Member, managers []string) {
 	t.Helper()
 	s.Install(t, "./testenv/victims/tally")
 	for _, m := range s.Workers {
+		if release.Commits[s.old] == previous { // a unit whose program is a local file cannot move between releases
+			fixture.Sh(t, m.Host, packageTally)
+		}
 		for _, v := range s.services {
 			fixture.Sh(t, m.Host, v.fill(v.install))
 		}
