@@ -52,7 +52,10 @@ func (c *cluster) afterPowerCut(p api.Protection) (old, newest workerapi.Point) 
 	alpha, beta := c.protected()
 	c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
 	must(c.any().Protect(c.t.Context(), "redis", p))(c.t)
-	c.waitFor("alpha has a point", func() bool { return len(alpha.redisPoints()) > 0 })
+	c.waitFor("alpha has a point from after the move, and not just a copy of beta's", func() bool {
+		points := alpha.redisPoints()
+		return len(points) > 0 && points[0].Epoch == c.redisNow().Epoch
+	})
 	c.cut("alpha", true)
 	c.kill(c.leader())
 	c.waitFor("another one leads", func() bool { return c.leader() != nil })
