@@ -36,6 +36,8 @@ type Part struct {
 	Except inventory.Paths
 	// Shipped are the settings in it that are as a package has installed them. Removed are those that were deleted.
 	Shipped, Removed inventory.Paths
+	// Patches are those that the copy has in it. No other file of a package is replaced, except for configuration files.
+	Patches inventory.Patches
 	// IsKnown says that the host's version is an earlier one of the copy's, so that nobody needs it afterwards.
 	IsKnown bool
 	// IsTaken says that an operator has asked for it. Its patches then replace any version of a package's file.
@@ -61,8 +63,6 @@ type Merge struct {
 	IsMountPoint MountPoints
 	// IsReplacement says that the host becomes like the copy's, also in its SSH keys and its rules for sudo.
 	IsReplacement bool
-	// Patches are those of the copy's host. No other file of a package is replaced, except for configuration files.
-	Patches inventory.Patches
 
 	brought      map[string]bool            // by earlier changes, and so to be kept equal in any mode
 	broughtTimes map[string]int64           // the mtimes that those got

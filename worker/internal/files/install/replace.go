@@ -72,7 +72,9 @@ func (w *planner) mayReplace(p pair, mode Mode) bool {
 		return !w.isEdited(p)
 	case base != f.RecordedSum(p.onHost):
 		return false
-	case w.isShipped(p), w.IsKnown, w.brought[p.at]:
+	case w.isShipped(p): // a host's own services may use the package too
+		return w.IsReplacement
+	case w.IsKnown, w.brought[p.at]:
 		return mode.replaces() || w.IsReplacement
 	}
 	return w.IsReplacement && !w.isEdited(p)

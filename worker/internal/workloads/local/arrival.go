@@ -55,7 +55,7 @@ func (c *Controller) newArrival(t *target, o Outline) *Arrival {
 		began: time.Now(), since: t.since, c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
 		merge: install.Merge{
 			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.OwnersFor(o.Names, install.ReadNames(c.root)),
-			Untouchable: t.untouchable, IsMountPoint: c.here.IsMountPoint, IsReplacement: t.isReplacement, Patches: o.Patches,
+			Untouchable: t.untouchable, IsMountPoint: c.here.IsMountPoint, IsReplacement: t.isReplacement,
 		},
 	}
 }
@@ -73,7 +73,7 @@ func (a *Arrival) accept(o Offer, v verdict) {
 		since = a.since
 	}
 	a.parts[o.Path] = install.Part{
-		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, IsTaken: o.IsTaken, EditsSince: since,
+		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, IsTaken: o.IsTaken, EditsSince: since, Patches: o.Patches,
 		Except: inventory.PathsOf(o.Except...), Shipped: inventory.PathsOf(o.Shipped...), Removed: inventory.PathsOf(o.Removed...),
 	}
 	a.paths.Add(string(o.Path))
@@ -186,7 +186,7 @@ func (a *Arrival) addNews(ctx context.Context, text string) error {
 			continue
 		}
 		v := verdict{take, part.Mode, part.IsKnown}
-		if !isKnown {
+		if !isKnown || !maps.Equal(part.Patches, o.Patches) { // a new patch may need a decision
 			var err error
 			if v, err = a.target.judge(o); err != nil {
 				return err

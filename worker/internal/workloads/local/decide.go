@@ -21,6 +21,8 @@ type holding struct {
 	// isPackaged says that a package has installed one of the files that the offer patches. isOtherVersion says that it
 	// is not the version which was patched.
 	isPackaged, isOtherVersion bool
+	// hasSamePatches says that the same files are patched here, in whatever way.
+	hasSamePatches bool
 	// user is a service of the target that uses it, and has not come from the offer's host, or "". With isVolume it is in
 	// that service's volume.
 	user     string
@@ -74,11 +76,11 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		return verdict{outcome: decline}
 	case o.IsUndecided:
 		return verdict{outcome: undecided}
-	case isEarlier && h.user == "":
-		return verdict{take, install.Exact, true}
-	case isAsked && !o.IsTaken && h.isPackaged && (h.isOtherVersion || !isReplacement):
+	case isAsked && !o.IsTaken && h.isPackaged && (h.isOtherVersion || !isReplacement) && !(isEarlier && h.hasSamePatches):
 		// The patch would undo an upgrade, or change a package for the target's own services.
 		return verdict{outcome: conflict}
+	case isEarlier && h.user == "":
+		return verdict{take, install.Exact, true}
 	case o.IsTaken, h.user == "" && (isReplacement || o.Claim == owned || h.isMergedFrom(o)):
 		return verdict{outcome: take, mode: prevailing(o)}
 	case h.user == "" && h.isUntouched && h.isAncestorOf(o): // its sum was that of other parts, such as without a new volume

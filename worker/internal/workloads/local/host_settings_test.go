@@ -161,6 +161,80 @@ func TestARecoveryPatchesNoPackageOfAHostWithServices(t *testing.T) {
 	}
 }
 
+func TestAPatchKeepsNoOtherFileOfItsItemFromARecovery(t *testing.T) {
+	old, busy := twoHosts(t)
+	old.installRecordedNode("1")
+	busy.installRecordedNode("1")
+	busy.write("/usr/share/node/orders", "outdated")
+	old.write("/usr/share/node/page", "patched", "/usr/share/node/orders", "saved")
+	old.run("web", "/usr/share/node")
+	busy.run("db")
+	_, done, err := busy.Restore(t.Context(), old.here.Store.Get("web"), nil, old.store("web"))
+	busy.must(err)
+	defer done()
+	busy.has("/usr/share/node/page", "1", "/usr/share/node/orders", "saved")
+}
+
+func TestAPatchDuringAMoveComesAlongOrEndsTheMove(t *testing.T) {
+	const page = "/usr/share/node/page"
+	for name, c := range map[string]struct{ isOffered, isBusy bool }{
+		"a new item, to a replacement":      {},
+		"a new item, to a busy host":        {isBusy: true},
+		"an offered item, to a replacement": {isOffered: true},
+		"an offered item, to a busy host":   {isOffered: true, isBusy: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, target := twoHosts(t)
+			old.installRecordedNode("1")
+			target.installRecordedNode("1")
+			if c.isOffered {
+				old.write("/usr/share/node/orders", "3")
+			}
+			old.run("web", "/usr/share/node")
+			if c.isBusy {
+				target.run("db")
+			}
+			m, err := old.begin("web", target)
+			old.must(err)
+			m.pass(mirror.Running)
+			old.write(page, "patched")
+			if !c.isBusy {
+				m.commit()
+				target.has(page, "patched")
+				return
+			}
+			if _, err := m.tryPass(mirror.Still); !strings.Contains(errs.NextOf(err), "--take /usr/share/node") {
+				t.Errorf("the pass ends with %v", err)
+			}
+			target.has(page, "1")
+		})
+	}
+}
+
+func TestAPatchNeedsADecisionAlsoInAnItemThatHasComeBefore(t *testing.T) {
+	const page = "/usr/share/node/page"
+	old, busy := twoHosts(t)
+	old.installRecordedNode("1")
+	busy.installRecordedNode("1")
+	old.write("/usr/share/node/orders", "3")
+	old.run("web", "/usr/share/node")
+	busy.run("db")
+	old.moveTo("web", busy)
+	busy.moveTo("web", old)
+	old.write(page, "patched")
+	if _, err := old.begin("web", busy); !strings.Contains(errs.NextOf(err), "--take /usr/share/node") {
+		t.Fatalf("the move is answered with %v", err)
+	}
+	old.must(old.Decide(t.Context(), workerapi.LocalDecisions{Take: []string{"/usr/share/node"}}))
+	old.moveTo("web", busy)
+	busy.has(page, "patched")
+
+	old.run("mail") // the way back needs no decision, for this host has the patch
+	busy.write("/usr/share/node/orders", "4")
+	busy.moveTo("web", old)
+	old.has(page, "patched", "/usr/share/node/orders", "4")
+}
+
 func patchedProgramMoves(t *testing.T, rebuilt string) {
 	const program = "/usr/bin/node"
 	for name, c := range map[string]struct {

@@ -21,7 +21,6 @@ type Outline struct {
 	Claims claims        `json:"claims,omitzero"`
 
 	Adjustments []inventory.Adjustment `json:"adjustments,omitempty"`
-	Patches     inventory.Patches      `json:"patches,omitempty"`
 	// Open are the offered files that the workload has open or mapped. Only an inventory has them.
 	Open []inventory.Path `json:"open,omitempty"`
 	// HostNames are those of the hosts file. TakesNames says that an operator has asked for them.
@@ -43,9 +42,10 @@ type Offer struct {
 	Sum     string            `json:"sum,omitempty"`
 	Digests inventory.Digests `json:"digests,omitzero"`
 	Earlier []string          `json:"earlier,omitempty"`
-	// Shipped and Removed are those of install.Part.
-	Shipped []inventory.Path `json:"shipped,omitempty"`
-	Removed []inventory.Path `json:"removed,omitempty"`
+	// Shipped, Removed and Patches are those of install.Part.
+	Shipped []inventory.Path  `json:"shipped,omitempty"`
+	Removed []inventory.Path  `json:"removed,omitempty"`
+	Patches inventory.Patches `json:"patches,omitempty"`
 
 	// IsGone says that the host had it once, and has nothing there now.
 	IsGone bool `json:"gone,omitempty"`
@@ -58,8 +58,6 @@ type Offer struct {
 	IsTaken     bool `json:"taken,omitempty"`
 
 	stamp stamp
-	// patches are those of the outline that lie in it. Only a target has them.
-	patches inventory.Patches
 }
 
 // Claim says how sure it is that a workload uses an item.
@@ -83,26 +81,7 @@ func ParseOutline(text []byte) (o Outline, err error) {
 			return o, err
 		}
 	}
-	o.assignPatches()
 	return o, validate(o.Offers)
-}
-
-// assignPatches gives each patch to the innermost offer that has its path.
-func (o Outline) assignPatches() {
-	offers := map[string]*Offer{}
-	for i := range o.Offers {
-		offers[string(o.Offers[i].Path)] = &o.Offers[i]
-	}
-	for file, base := range o.Patches {
-		at := string(file)
-		for offers[at] == nil && at != path.Dir(at) {
-			at = path.Dir(at)
-		}
-		if offer := offers[at]; offer != nil && base != "" {
-			offer.patches = orEmpty(offer.patches)
-			offer.patches[file] = base
-		}
-	}
 }
 
 // validate refuses offers that no host could have made. It sets their classes by this host's rules.

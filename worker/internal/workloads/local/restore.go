@@ -25,7 +25,7 @@ type Stored struct {
 }
 
 // unpack decides about a checkpoint's offers, and fills the arrival's copy with those that are wanted. Nobody is asked: in a
-// conflict the workload gets what it claims, unless another service uses that or may use its package. The host keeps the rest.
+// conflict the workload gets what it claims, unless another service uses that. The host keeps the rest.
 func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []string, stored Stored, begin func(*Arrival, Outline) error) (*Arrival, error) {
 	outline, err := ParseOutline(stored.Outline)
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 		v, err := t.judge(o)
 		if v.outcome == conflict || v.mode == install.Match {
 			v, err = verdict{outcome: take, mode: install.Add}, nil
-			if o.Claim != unclaimed && t.userOf(o) == "" && (len(o.patches) == 0 || t.isReplacement) {
+			if o.Claim != unclaimed && t.userOf(o) == "" {
 				v.mode = install.Replace
 			}
 		}

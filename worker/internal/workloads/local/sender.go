@@ -147,7 +147,8 @@ func (s *Sender) pick(o Offer) {
 		s.except[o.Path] = inventory.PathsOf(o.Except...)
 		s.repicked.Add(string(o.Path))
 	}
-	o.IsUpdate = isPicked && slices.Equal(was.Except, o.Except) && slices.Equal(was.Shipped, o.Shipped) && slices.Equal(was.Removed, o.Removed)
+	o.IsUpdate = isPicked && slices.Equal(was.Except, o.Except) && slices.Equal(was.Shipped, o.Shipped) &&
+		slices.Equal(was.Removed, o.Removed) && maps.Equal(was.Patches, o.Patches)
 	if !o.IsUpdate || o.Sum != was.Sum {
 		s.news = append(s.news, o)
 	}

@@ -365,7 +365,7 @@ func markUndecided(all []Offer) {
 	}
 }
 
-// describe gives offers their sums and their history.
+// describe gives offers their sums, their history and their patches.
 func (s *sorter) describe(offers []Offer) {
 	const mostDigests = 10_000
 	digests := 0
@@ -380,6 +380,7 @@ func (s *sorter) describe(offers []Offer) {
 		}
 		o.Earlier = slices.DeleteFunc(slices.Clone(s.histories[o.Path].Sums), func(sum string) bool { return sum == o.Sum })
 		o.IsClosed = o.Claim == unclaimed && !s.couldRead(string(o.Path))
+		o.Patches = s.c.inventory.PatchesIn(o.Item)
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 	}
 	generation := c.inventory.Generation()
 	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.ReadNames(c.root), Claims: s.own}
-	o.HostNames, o.TakesNames, o.Patches = s.hostNames(), s.decided.Has(hostsFile), c.inventory.Patches()
+	o.HostNames, o.TakesNames = s.hostNames(), s.decided.Has(hostsFile)
 	o.Choices, o.TakesChoices = s.choices(), s.decided.Has(alternativesDir)
 	if !s.ownsRoot {
 		o.Adjustments = c.inventory.Adjustments(s.except)

@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -145,7 +146,7 @@ func (t *target) holding(o Offer) holding {
 	}
 	_, err := os.Lstat(t.c.root + at)
 	h.exists = err == nil
-	item, _ := has.Item(at, t.exceptIn(o))
+	item, isListed := has.Item(at, t.exceptIn(o))
 	h.sum, _, _ = t.c.sumOf(item, h.history)
 	h.shape, h.isUntouched = item.Shape, h.exists && item.Touched.Before(t.left)
 	h.isGenerated = item.IsGenerated || item.Files == 0
@@ -153,7 +154,8 @@ func (t *target) holding(o Offer) holding {
 		_, err := os.Lstat(t.c.root + string(p))
 		return err == nil
 	})
-	for p, base := range o.patches {
+	h.hasSamePatches = isListed && maps.Equal(has.PatchesIn(item), o.Patches)
+	for p, base := range o.Patches {
 		if f, isPackages := has.Packages().At(string(p)); isPackages {
 			h.isPackaged, h.isOtherVersion = true, h.isOtherVersion || f.RecordedSum(string(p)) != base
 		}
