@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -47,4 +48,22 @@ func TestAHostGoesOnlyWhenAllThatItHasIsElsewhereOrDecided(t *testing.T) {
 	}
 	c.Do(t, "decide", "alpha", "--stay-all")
 	c.Do(t, "rm", "host/alpha")
+}
+
+func TestThePrintedDecisionTakesAPatchedProgramToAHostWithServices(t *testing.T) {
+	c := fixture.New(t, cluster.Options{})
+	fixture.Sh(t, c.Alpha.Host, "cp /usr/bin/tail /tmp/tail; echo patched >>/tmp/tail; mv /tmp/tail /usr/bin/tail")
+	c.Do(t, "run", "other", "--host", "beta", "--", "sleep", "100000")
+	c.Do(t, "run", "follower", "--host", "alpha", "--", "tail", "-f", "/dev/null")
+
+	refusal := c.Ask(t, "migrate", "follower", "--to", "beta")
+	advice := regexp.MustCompile("`drover (decide [^`]* --take [^`]*)`").FindStringSubmatch(refusal.String())
+	if refusal.Code == 0 || advice == nil {
+		t.Fatalf("the move says %s", refusal)
+	}
+	fixture.Sh(t, c.Beta.Host, "! tail -n 1 /usr/bin/tail | grep -aq 'patched$'")
+
+	c.Do(t, strings.Fields(advice[1])...)
+	c.Move(t, "follower", "beta")
+	fixture.Sh(t, c.Beta.Host, "tail -n 1 /usr/bin/tail | grep -aq 'patched$'")
 }
