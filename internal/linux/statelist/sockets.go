@@ -1,0 +1,4 @@
+package statelist
+
+// ofSockets are the lists of a socket.
+var ofSockets []Struct
