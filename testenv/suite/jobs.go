@@ -135,6 +135,7 @@ var jobs = []job{
 		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
 	newJob("kernels", 0,
 		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
+		once("./testenv/vm -run TestEveryFieldOfDebiansKernels"),
 		once("./testenv/vm -run TestMovesBetweenKernels"),
 		once("./testenv/vm -run TestTheInjectorOnARM64 -parts all")),
 	newJob("pod-limits", 0, once("./testenv/vm -run TestPodsKeepTheirClassesAndLimits")),

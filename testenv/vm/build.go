@@ -39,15 +39,11 @@ func build(ctx context.Context, log io.Writer, k Kernel, with []string) (parts, 
 	if err != nil {
 		return parts{}, err
 	}
-	bed, err := rootfs.Testbed()
+	dir, err := k.folder()
 	if err != nil {
 		return parts{}, err
 	}
-	dir := filepath.Join(bed, "vm", k.Arch())
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return parts{}, errs.New(errs.Failed, "make the machines' folder: %w", err)
-	}
-	p := parts{qemu: filepath.Join(dir, "qemu"), kernel: filepath.Join(dir, "linux-"+k.suite())}
+	p := parts{qemu: filepath.Join(dir, "qemu")}
 	if p.guest, err = built.ProgramFor(ctx, k.Arch(), "./testenv/vm/guest"); err != nil {
 		return p, err
 	}
@@ -56,13 +52,10 @@ func build(ctx context.Context, log io.Writer, k Kernel, with []string) (parts, 
 		return p, err
 	}
 	defer unlock()
-	if err := rootfs.Install(ctx, log, "mmdebstrap", "xz-utils", "e2fsprogs", "kmod"); err != nil {
+	if p.kernel, err = keepKernel(ctx, log, k, dir); err != nil {
 		return p, err
 	}
 	if err := keep(log, p.qemu, qemuSuite, func() error { return fetchQEMU(ctx, k.Arch(), p.qemu) }); err != nil {
-		return p, err
-	}
-	if err := keep(log, p.kernel, kernelScript, func() error { return fetchKernel(ctx, k, p.kernel) }); err != nil {
 		return p, err
 	}
 	recipe := rootfs.Recipe()
@@ -78,6 +71,25 @@ func build(ctx context.Context, log io.Writer, k Kernel, with []string) (parts, 
 		p.layers = append(p.layers, layer{name, disk})
 	}
 	return p, nil
+}
+
+// folder makes and returns the folder for the parts of the kernel's architecture.
+func (k Kernel) folder() (string, error) {
+	bed, err := rootfs.Testbed()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(bed, "vm", k.Arch())
+	return dir, errs.WrapAs(errs.Failed, os.MkdirAll(dir, 0o755), "make the machines' folder")
+}
+
+// keepKernel installs the tools that all parts need, and returns the kernel's folder in dir. The caller has locked dir.
+func keepKernel(ctx context.Context, log io.Writer, k Kernel, dir string) (string, error) {
+	if err := rootfs.Install(ctx, log, "mmdebstrap", "xz-utils", "e2fsprogs", "kmod"); err != nil {
+		return "", err
+	}
+	kept := filepath.Join(dir, "linux-"+k.suite())
+	return kept, keep(log, kept, kernelScript, func() error { return fetchKernel(ctx, k, kept) })
 }
 
 // makeLayerDisk makes a disk of layers[0], with the programs of an architecture.
