@@ -65,6 +65,11 @@
 //
 // Every thousand mappings add some tens of milliseconds in any case.
 //
+// # Sockets
+//
+// CRIU gets plain stand-ins for sockets with multipath TCP or kernel TLS (layers.go). drover binds the sockets that need
+// another address or an order (bindings.go), and gives unix listeners their users back (unixusers.go).
+//
 // # Repeated dumps
 //
 // A dump is repeated if a thread is about to handle a fault, such as SIGSEGV, or has just been sent SIGSTOP or SIGCONT

@@ -71,6 +71,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	}
 	d.findRecordsEarly()
 	d.engine.prepareSurvey(req.Tree)
+	d.standIns = needsStandIns(req.Tree, req.Options)
 	d.queues = findQueues(ctx, req.Tree, d.open || d.quiet)
 	var err error
 	if d.settings, err = leaseSettings(req.Tree); err != nil {
@@ -210,6 +211,7 @@ type dump struct {
 	callerFailed atomic.Bool // AtFreeze has
 
 	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
+	standIns   bool // see needsStandIns
 	insidePids bool // CRIU is in the tree's pid namespace
 	handover   *handover
 	vectors    map[int]calls.Registers // see saveRegisters; by CRIU's ids of the threads

@@ -291,7 +291,7 @@ func (s *dumpSteps) addOmittedState(images string) error {
 			return err
 		}
 	}
-	if err := amendImages(d.tree.Pid, images, <-s.surveyed); err != nil {
+	if err := amendImages(d.tree, images, <-s.surveyed, s.req.Options); err != nil {
 		return err
 	}
 	if err := d.messages.describe(d.engine, images); err != nil {

@@ -19,7 +19,7 @@ var lines = []struct{ name, line, want string }{
 	{"job signal", `(00.171838) Error (compel/src/lib/infect.c:608): Unexpected 43401 task interruption, aborting`, "process 43401"},
 	{"pending reset", `(00.031002) Error (criu/sk-queue.c:237): skqueue: recvmsg fail: error: Connection reset by peer`, "data unread"},
 	{"userfaultfd", `(00.012345) Error (criu/files-ext.c:91): Can't dump file 5 of that type [600] (unknown /anon_inode:[userfaultfd])`, "userfaultfd"},
-	{"mptcp", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 262 for socket 4f3a`, "GODEBUG=multipathtcp=0"},
+	{"mptcp", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 262 for socket 4f3a`, "multipath TCP socket"},
 	{"inet protocol", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 132 for socket 4f3a`, "protocol 132"},
 	{"socket option", `(00.010200) Error (criu/sockets.c:412): sockets: Can't get 1:16 opt: Operation not supported`, "CRIU 4.2"},
 	{"sysv shm", `(00.004100) Error (criu/ipc_ns.c:98): Task with SysVIPC shmem map @7f0000000000 doesn't live in IPC ns`, "IPC namespace"},

@@ -39,6 +39,8 @@ type interceptor struct {
 	root     int
 	// scans, if not nil, is called before a PAGEMAP_SCAN or a pread is answered.
 	scans func()
+	// standIns says that a socket is replaced with its standIn, if it has one, when CRIU asks for its protocol.
+	standIns bool
 
 	listener *os.File
 	pid      int
@@ -60,6 +62,10 @@ type (
 		arch       uint32
 		ip         uint64
 		args       [6]uint64
+	}
+	seccompAddFD struct {
+		id                          uint64
+		flags, from, to, closesExec uint32
 	}
 	seccompResp struct {
 		id    uint64
@@ -110,6 +116,17 @@ func (s *interceptor) filter() (filter []unix.SockFilter) {
 			{Code: equal, K: uint32(s.root), Jf: 1},
 			{Code: end, K: unix.SECCOMP_RET_USER_NOTIF},
 		}
+	}
+	if s.standIns {
+		filter = append(filter, []unix.SockFilter{
+			{Code: load, K: 0}, // nr
+			{Code: equal, K: unix.SYS_GETSOCKOPT, Jf: 5},
+			{Code: load, K: 16 + 8},
+			{Code: equal, K: unix.SOL_SOCKET, Jf: 3},
+			{Code: load, K: 16 + 2*8},
+			{Code: equal, K: unix.SO_PROTOCOL, Jf: 1},
+			{Code: end, K: unix.SECCOMP_RET_USER_NOTIF},
+		}...)
 	}
 	if s.answer == nil {
 		return append(filter, unix.SockFilter{Code: end, K: unix.SECCOMP_RET_ALLOW})
@@ -242,6 +259,10 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	if n.nr == unix.SYS_GETDENTS64 {
 		return s.respondToList(raw, n)
 	}
+	if n.nr == unix.SYS_GETSOCKOPT {
+		putStandIn(raw, n)
+		return kernels
+	}
 	reads := n.nr == unix.SYS_PREAD64
 	if reads && (!s.stopped.Load() || int(n.pid) != s.pid) {
 		return kernels
@@ -305,6 +326,26 @@ func (s *interceptor) respondToList(raw rawReader, n seccompNotif) seccompResp {
 		return seccompResp{id: n.id, err: -int32(unix.EIO)}
 	}
 	return seccompResp{id: n.id, value: int64(len(entries))}
+}
+
+// putStandIn replaces the socket of a getsockopt with its standIn, if it has one. After an error the dump refuses the
+// original.
+func putStandIn(raw rawReader, n seccompNotif) {
+	fd := -1
+	_ = withCopy(int(n.pid), int(n.args[0]), func(original int) (err error) {
+		fd, err = standIn(original)
+		return err
+	})
+	if fd < 0 {
+		return
+	}
+	defer unix.Close(fd)
+	add := seccompAddFD{id: n.id, flags: unix.SECCOMP_ADDFD_FLAG_SETFD, from: uint32(fd), to: uint32(n.args[0])}
+	_ = raw.Control(func(listener uintptr) {
+		for e := unix.EINTR; e == unix.EINTR; {
+			_, _, e = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_ADDFD, uintptr(unsafe.Pointer(&add)))
+		}
+	})
 }
 
 // stillWaits guards against the reuse of a pid: if a call is still pending, what was opened by its pid belongs to the caller.

@@ -50,6 +50,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	}
 	if d.hidden = d.engine.newHiddenMemory(req); d.hidden != nil {
 		d.interceptDetach(&d.hidden.interceptor)
+		d.hidden.standIns = d.standIns
 		d.tasks = d.newHiddenTasks(req)
 		if d.files = d.newHiddenFiles(req); d.files != nil || d.tasks != nil {
 			d.hidden.list = d.list

@@ -103,9 +103,10 @@ func (d *dump) filterLate() error {
 	idle := &hiddenMemory{} // it hides nothing
 	if d.hidden == nil {
 		d.interceptDetach(&idle.interceptor)
+		idle.standIns = d.standIns
 	}
 	forProxies := d.proxies != nil && d.proxies.late && (d.hidden == nil || d.hidden.late == nil)
-	if !forProxies && idle.detaches == nil {
+	if !forProxies && idle.detaches == nil && !idle.standIns {
 		return nil
 	}
 	var err error

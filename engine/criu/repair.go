@@ -21,7 +21,8 @@ import (
 // a restore repairs the tree while it is held. Locks and timers are also repaired from the images of earlier releases.
 
 // amendImages adds to the images of a tree that is still frozen.
-func amendImages(root int, images string, s survey) error {
+func amendImages(t engine.Tree, images string, s survey, o engine.Options) error {
+	root := t.Pid
 	all, err := image.ReadRepairs(images)
 	if err != nil {
 		return err
@@ -33,9 +34,15 @@ func amendImages(root int, images string, s survey) error {
 		return errs.New(errs.Refused, "dump pid %d: process %d runs its program from a memfd, which CRIU cannot restore: %w", root, s.fromMemory, engine.ErrMoment).
 			WithNext("try again when that process has ended, or move it with --mode cold")
 	}
+	if err := checkWaitingUsers(t, all.Sockets, s); err != nil {
+		return err
+	}
 	err = s.unread
 	for i, socket := range all.Sockets {
 		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
+		if err := addExtras(root, &all.Sockets[i], s.extras[socket.Inode], o); err != nil {
+			return err
+		}
 	}
 	all.Timers = slices.DeleteFunc(all.Timers, func(t image.Timer) bool { return !needsRereading(t) })
 	if err == nil && len(all.Timers)+len(all.FIFOs)+len(s.semaphores) > 0 {
@@ -51,6 +58,7 @@ func amendImages(root int, images string, s survey) error {
 	if errors.Is(err, engine.ErrMoment) {
 		return errs.New(errs.Refused, "dump pid %d: %w", root, err).WithNext("%s", untilClosed)
 	}
+	err = errors.Join(err, saveAddresses(root, images, all.Sockets), saveListeners(images, all.Sockets, s))
 	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images), s.unsearched, saveList(images, databasesImage, s.databases))
 }
 
@@ -74,6 +82,8 @@ type repairs struct {
 	locks     []image.Lock
 	inFlight  map[uint64]int            // see image.Repairs.InFlight
 	withheld  map[uint64][]image.Packet // see image.Repairs.WithholdQueues
+	late      []image.Socket
+	listeners []unixListener
 	creators  []sysv.Object
 	databases []database
 	images    string
@@ -82,15 +92,22 @@ type repairs struct {
 	terminal bool
 }
 
-func readRepairs(images string) (r repairs, err error) {
+// readRepairs prepares the images for the CRIU with that pid.
+func readRepairs(criu int, images string) (r repairs, err error) {
 	r.images = images
+	if err := image.ReturnOriginals(images); err != nil { // an earlier restore may have been killed
+		return r, err
+	}
 	if r.Repairs, err = image.ReadRepairs(images); err != nil {
 		return r, err
 	}
 	if err := r.ForgetUnlinked(images); err != nil { // an earlier release may have written them
 		return r, err
 	}
-	if err := image.ReturnQueues(images); err != nil { // an earlier restore may have been killed
+	if r.late, err = chooseLate(criu, images, r.Sockets); err != nil {
+		return r, err
+	}
+	if r.listeners, err = loadList[unixListener](images, listenersImage); err != nil {
 		return r, err
 	}
 	if r.inFlight, err = r.InFlight(images); err != nil {
@@ -134,7 +151,7 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 			return err
 		}
 	}
-	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds)+len(r.inFlight) == 0 {
+	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds)+len(r.inFlight)+len(r.late)+len(r.listeners) == 0 {
 		return nil
 	}
 	m, err := membersOf(root, r.images)
@@ -151,6 +168,9 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 		return errs.New(errs.Failed, "restore: set the state of its open files: %w", err)
 	}
 	if err := r.resend(m); err != nil {
+		return err
+	}
+	if err := cmp.Or(bindLate(m, r.late), listenAsUsers(m, r.listeners)); err != nil {
 		return err
 	}
 	warned := false

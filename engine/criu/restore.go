@@ -46,7 +46,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
 	r.carried = r.newCarriedFiles()
 	r.s.beside = append(r.s.beside, r.carried)
-	defer image.ReturnQueues(osfile.Path(req.Images, ".")) //nolint:errcheck // the next restore tries again
+	defer image.ReturnOriginals(osfile.Path(req.Images, ".")) //nolint:errcheck // the next restore tries again
 	late, err := r.prepare(ctx, &req, inherit)
 	if r.stops = final == migration.Stopped; err == nil {
 		err = r.hideClones(ctx, req, slices.Concat(inherit, late))
@@ -327,7 +327,7 @@ func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 	if r.samePaths, err = samePaths(osfile.Path(r.s.images, "."), req.Options.External); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
-	if r.repairs, err = readRepairs(osfile.Path(r.s.images, ".")); err != nil {
+	if r.repairs, err = readRepairs(r.s.cmd.Process.Pid, osfile.Path(r.s.images, ".")); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
 	if r.registers, err = readRegisters(osfile.Path(r.s.images, ".")); err != nil {

@@ -19,6 +19,7 @@ import (
 // survey holds the state of a tree's open files that CRIU does not save.
 type survey struct {
 	options    map[uint64][]image.SocketOption // by the socket's inode
+	extras     map[uint64]sockopt.Extras       // likewise
 	semaphores map[image.Descriptor]bool
 	failed     map[uint64]error // by the socket's inode; CRIU's own sockets come and go
 	unread     error            // why semaphores is incomplete
@@ -29,7 +30,10 @@ type survey struct {
 
 // surveyOf reads the survey of a frozen tree while CRIU dumps it.
 func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks) survey {
-	s := survey{options: map[uint64][]image.SocketOption{}, semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}}
+	s := survey{
+		options: map[uint64][]image.SocketOption{}, extras: map[uint64]sockopt.Extras{},
+		semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{},
+	}
 	defaults := defaultsBeside(t.Pid)
 	pids := slices.DeleteFunc(proc.Tree(t.Pid, t.Cgroup), tasks.hides) // a plain fork has its parent's program, sockets and eventfds
 	if i := slices.IndexFunc(pids, proc.RunsMemfd); i >= 0 {
@@ -43,7 +47,7 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks
 		}
 		if inode, is := proc.SocketInode(object); is {
 			if _, seen := s.options[inode]; !seen {
-				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) (err error) { s.options[inode], err = defaults.Changed(fd); return err })
+				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) error { return s.noteSocket(inode, fd, defaults) })
 			}
 		}
 		if object == kernelstate.Eventfd {
@@ -55,6 +59,14 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks
 	}
 	s.databases, s.unsearched = e.findRecords(t, open)
 	return s
+}
+
+func (s *survey) noteSocket(inode uint64, fd int, defaults *sockopt.Defaults) (err error) {
+	if s.extras[inode], err = sockopt.ReadExtras(fd); err != nil {
+		return err
+	}
+	s.options[inode], err = defaults.Changed(fd)
+	return err
 }
 
 // defaultsBeside returns the defaults of sockets in the network namespace of a process.
@@ -81,8 +93,11 @@ func (s *survey) noteEventfd(pid, fd int) {
 	s.unread = cmp.Or(s.unread, errs.Except(err, kernelstate.ErrUnreadable)) // the doctor warns of such a host
 }
 
-// prepareSurvey does the slow part of reading a tree's eventfds while the tree still runs.
+// prepareSurvey does the slow part of reading a tree's sockets and eventfds while the tree still runs.
 func (e *Engine) prepareSurvey(t engine.Tree) {
+	if err := kernelstate.LoadSockets(); err != nil {
+		e.log.Info("the IPsec policies of sockets and the programs of SO_REUSEPORT groups are not seen", "pid", t.Pid, "reason", err)
+	}
 	if kernelstate.ListsSemaphores() {
 		return
 	}

@@ -48,7 +48,7 @@ var dumpFailures = []failureCase{
 	{name: "io_uring", misfit: "io_uring", is: engine.ErrUnsupported, says: "io_uring"},
 	{name: "userfaultfd", misfit: "userfaultfd", is: engine.ErrUnsupported, says: "userfaultfd"},
 	{name: "a descriptor of a kind CRIU does not know", misfit: "fscontext", is: engine.ErrUnsupported, says: "fscontext"},
-	{name: "multipath TCP", misfit: "mptcp", is: engine.ErrUnsupported, says: "multipathtcp=0"},
+	{name: "multipath TCP that is bound and does not listen", misfit: "mptcp", is: engine.ErrMoment, says: "multipath TCP"},
 	{name: "a connection without the option", misfit: "connection", is: engine.ErrUnsupported, says: "established TCP"},
 	{name: "a connection that waits to be accepted", misfit: "waiting connection", options: engine.Options{TCPEstablished: true}, is: engine.ErrMoment, says: "try again"},
 	{name: "a file lock without the option", misfit: "lock", is: engine.ErrUnsupported, says: "file locks"},
@@ -189,7 +189,7 @@ func startMisfit(t *testing.T, c failureCase) *misfitTree {
 	must(t, os.Mkdir(m.tree.Cgroup, 0o755))
 	ready := filepath.Join("/run", filepath.Base(m.tree.Cgroup))
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = []string{misfitEnv + "=" + c.misfit, countersEnv + "=" + ready, "GODEBUG=multipathtcp=0"}
+	cmd.Env = []string{misfitEnv + "=" + c.misfit, countersEnv + "=" + ready}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if c.start != nil {
 		c.start(t, cmd)

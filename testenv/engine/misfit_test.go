@@ -29,7 +29,7 @@ var misfits = map[string]func() error{
 		if err != nil {
 			return err
 		}
-		return unix.Listen(fd, 1)
+		return unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
 	},
 	"connection": func() error {
 		l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})

@@ -43,6 +43,7 @@ var parts = []part{
 	{name: "unit", run: aHardenedUnitKeepsItsLimits, systemd: true},
 	{name: "docker", run: aContainerKeepsItsProfileAndItsLimits, systemd: true, with: []string{"docker", "apparmor"}},
 	{name: "local", run: localFilesComeAlong, before: theWatchReports},
+	{name: "sockets", run: kernelTLSNeverGoesOnInPlainText},
 	{name: "failover", run: aWorkloadFailsOver},
 }
 

@@ -29,7 +29,7 @@ type Inventory struct {
 	RSS        int64           `json:"rss"`           // workload.Memory.Apart
 	Dirty      int64           `json:"dirty"`         // bytes carried in volumes
 	Options    engine.Options  `json:"options"`
-	Findings   []Finding       `json:"findings"` // the source's own: io_uring, userfaultfd, MPTCP, terminals, …
+	Findings   []Finding       `json:"findings"` // the source's own: io_uring, userfaultfd, terminals, …
 	Truncated  bool            `json:"truncated,omitempty"`
 	// StoppedPids lists the processes that a signal had stopped before the operation began, by their pids in the tree's
 	// own pid namespace.
@@ -223,9 +223,11 @@ type Origin struct {
 
 // Listener is a port a tree listens on.
 type Listener struct {
-	Proto   string `json:"proto"` // tcp, tcp6, udp, udp6, mptcp
+	Proto   string `json:"proto"` // tcp, tcp6, udp, udp6; mptcp from protocol.Previous
 	Address string `json:"address"`
 	Port    int    `json:"port"`
 	// Connected is true for a UDP socket that has a peer.
 	Connected bool `json:"connected,omitempty"`
+	// Follows says that the program does not need this Address. On another host it gets the corresponding one.
+	Follows bool `json:"follows,omitempty"`
 }

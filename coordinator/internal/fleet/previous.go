@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"slices"
 
 	"drover/internal/errs"
 	"drover/internal/protocol"
@@ -46,18 +47,29 @@ func (f *Fleet) localFor(ctx context.Context, target string, outline []byte) ([]
 	return outline, nil
 }
 
+func withoutFollowing(all []workerapi.Listener) []workerapi.Listener {
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Follows = false
+	}
+	return all
+}
+
 func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.UnitOutline = workerapi.UnitOutline{}
 	inv.Packages = nil
 	inv.Members = nil
 	inv.Servers = nil
 	inv.Local = nil
+	inv.Listeners = withoutFollowing(inv.Listeners) // that host then refuses their addresses
+	inv.OwnListeners = withoutFollowing(inv.OwnListeners)
 	inv.Access = workerapi.VolumeAccess{}
 	inv.Findings = workerapi.FindingsForPrevious(inv.Findings)
 	inv.ColdFindings = workerapi.FindingsForPrevious(inv.ColdFindings)
 	if inv.Container != nil {
 		container := *inv.Container
 		container.Contents = nil
+		container.Ports = withoutFollowing(container.Ports)
 		inv.Container = &container
 	}
 	return inv

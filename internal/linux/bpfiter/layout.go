@@ -74,6 +74,9 @@ func (o *Object) Follow(structure, name string) *Object {
 	return o.layout.add(o, o.layout.types.Offset(structure, name))
 }
 
+// Has is like Layout.Has.
+func (o *Object) Has(structure, name string) bool { return o.layout.Has(structure, name) }
+
 // Field is a number in a Record. The zero Field is always 0.
 type Field struct {
 	word  *int

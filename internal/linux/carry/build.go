@@ -23,10 +23,12 @@ type builder struct {
 // kernel refuses.
 func build(c *image.CarriedConnection, s *setup, clock uint32) (fd int, lost, err error) {
 	b := builder{}
-	if b.fd, err = newSocket(int(c.Family), c.Marks); err != nil {
+	if b.fd, err = s.owner.Makes(func() (int, error) { return newSocket(int(c.Family), c.Marks) }); err != nil {
 		return -1, nil, err
 	}
 	lost = sockopt.Set(b.fd, s.early)
+	// connect limits the receive window by the buffer, and Linux 6.1 raises that limit only when the buffer grows.
+	b.set(unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, c.RcvBuf/2) // the kernel doubles it
 	if c.Marks&image.IsCut == 0 {
 		b.connect(&c.TCPState)
 		b.agree(&c.TCPState, clock)
@@ -35,8 +37,7 @@ func build(c *image.CarriedConnection, s *setup, clock uint32) (fd int, lost, er
 		}
 	}
 	lost = errors.Join(lost, sockopt.Set(b.fd, s.late))
-	b.set(unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, c.SndBuf/2) // the kernel doubles them
-	b.set(unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, c.RcvBuf/2)
+	b.set(unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, c.SndBuf/2)
 	if b.err != nil {
 		unix.Close(b.fd)
 		return -1, nil, fmt.Errorf("rebuild the connection from %s to %s: %w", c.Local(), c.Peer(), b.err)

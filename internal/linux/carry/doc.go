@@ -18,7 +18,8 @@
 //   - Its queues are empty: nothing is unread, unsent, unacknowledged, urgent or out of order.
 //   - The open file is in one descriptor, and nowhere else. It has no lock, owner or signal, and no flag but
 //     O_NONBLOCK.
-//   - It has no filter, bound link, IP option, TLS, MPTCP, MD5 or AO key, sockmap or microsecond timestamps.
+//   - It has no filter, bound link, IP option, TLS, MPTCP, MD5 or AO key, IPsec policy, sockmap or microsecond
+//     timestamps.
 //   - At most two epoll entries watch it, all in epoll files that are carried.
 //   - Its process has at least 8 such connections, a table of descriptors of its own, and 16 to spare below its limit.
 //   - The tree has at least 64, and 32 tasks to spare below its pids.max. It is in its host's network or in one that
@@ -35,7 +36,7 @@
 //
 // # Options
 //
-// A carried socket keeps the options that it would keep with CRIU: internal/linux/sockopt lists them. Others are lost
+// A carried socket keeps its owner, and the options that it would keep with CRIU: internal/linux/sockopt lists them. Others are lost
 // either way, such as TCP_WINDOW_CLAMP.
 //
 // The reader does not decode the kernel's fields for options. It groups the sockets whose fields are equal, and calls

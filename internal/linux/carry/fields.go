@@ -68,6 +68,7 @@ func (f *fields) addUnusual(six *bpfiter.Object) {
 		all(f.Inode, "inode", "i_flctx"), // a lock
 		all(f.Sock, "sock_common", "skc_bound_dev_if"),
 		all(f.Sock, "sock", "sk_err", "sk_error_queue.qlen", "sk_shutdown", "sk_filter", "sk_user_data"),
+		f.policies(),
 		all(f.Sock, "inet_sock", "mc_list"),
 		all(f.Sock.Follow("inet_sock", "inet_opt"), "ip_options_rcu", "opt.optlen"), // FixSegments leaves an empty list
 		all(f.Sock, "inet_connection_sock", "icsk_ulp_ops"),                         // such as TLS
@@ -79,8 +80,17 @@ func (f *fields) addUnusual(six *bpfiter.Object) {
 	}
 }
 
+// policies returns the socket's IPsec policies, unless the kernel is built without them.
+func (f *fields) policies() []bpfiter.Field {
+	if !f.Sock.Has("sock", "sk_policy") {
+		return nil
+	}
+	return f.Sock.Array("sock", "sk_policy", 2, 8)
+}
+
 func (f *fields) addOptions(six *bpfiter.Object) {
 	for _, group := range [][]bpfiter.Field{
+		all(f.Inode, "inode", "i_uid", "i_gid"),
 		some(f.Sock, "sock_common", "skc_family", "skc_flags", "skc_reuse", "skc_reuseport", "skc_ipv6only"),
 		some(f.Sock, "sock", "sk_priority", "sk_rcvlowat", "sk_mark", "sk_sndtimeo", "sk_rcvtimeo", "sk_no_check_tx", "sk_lingertime",
 			"sk_tsflags", "sk_max_pacing_rate", "sk_ll_usec", "sk_peek_off"),

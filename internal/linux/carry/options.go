@@ -86,6 +86,7 @@ func inNetwork(network *os.File, f func() error) error {
 
 // setup says when a new socket on the target gets which options.
 type setup struct {
+	owner       sockopt.Owner
 	early, late []image.SocketOption // before it has an address, and afterwards
 	// key is equal for two setups only if they make equal sockets. A new socket's options are part of it, because the
 	// settings of the tree's network namespace arrive with the last images.
@@ -95,15 +96,17 @@ type setup struct {
 // newSetup leaves out the options that a new socket has anyway, and those that Release sets.
 func newSetup(options, fresh []image.SocketOption) *setup {
 	s := &setup{key: fmt.Sprint(options, fresh)}
-	setsTOS := false
 	for _, o := range options {
 		usual := slices.ContainsFunc(fresh, func(f image.SocketOption) bool { return is(f, o.Level, o.Name) && bytes.Equal(f.Value, o.Value) })
+		owner, isOwner := sockopt.OwnerIn(o)
 		switch {
-		case usual && (!setsTOS || !is(o, unix.SOL_SOCKET, unix.SO_PRIORITY)), isForRelease(o):
+		case isOwner:
+			s.owner = owner
+		case usual, isForRelease(o):
 		case is(o, unix.SOL_IPV6, unix.IPV6_V6ONLY), is(o, unix.SOL_IP, unix.IP_TRANSPARENT), is(o, unix.SOL_IP, unix.IP_FREEBIND):
 			s.early = append(s.early, o)
 		default:
-			s.late, setsTOS = append(s.late, o), setsTOS || is(o, unix.SOL_IP, unix.IP_TOS)
+			s.late = append(s.late, o)
 		}
 	}
 	return s

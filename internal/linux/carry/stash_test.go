@@ -79,3 +79,16 @@ func TestAStashStaysWithinItsLimitOfDescriptors(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyMayOfferAWindowAsLargeAsItsBuffer(t *testing.T) {
+	const buffer = 4 << 20
+	for _, p := range connect(t, "127.0.0.1", Least) {
+		must(t, unix.SetsockoptInt(p.server, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, buffer/2))
+		must(t, unix.SetsockoptInt(p.client, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, buffer/2))
+	}
+	s := newStash(t)
+	follows(t, s)
+	if clamp, err := unix.GetsockoptInt(s.copies[0][0].fd, unix.SOL_TCP, unix.TCP_WINDOW_CLAMP); err != nil || clamp < buffer/4 {
+		t.Errorf("its window is limited to %d bytes (error: %v)", clamp, err)
+	}
+}

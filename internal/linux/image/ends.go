@@ -47,6 +47,9 @@ type End struct {
 	// Waiting says that a unix connection has not been accepted yet, at a listener outside the tree. The images do not have that
 	// listener's address. CRIU cannot restore such an end.
 	Waiting bool `json:"-"`
+	// HasLayer says that the kernel runs a protocol above a TCP connection, such as TLS. CRIU would restore it without, so it
+	// must be cut.
+	HasLayer bool `json:"has_layer,omitempty"`
 	// Over says that a TCP connection has ended, and only its socket is left.
 	Over bool `json:"-"`
 }
@@ -145,6 +148,7 @@ func inetEnd(e End, s fields) End {
 	case !e.Local.IsValid() || e.Peer.Port() == 0:
 	case kind == unix.SOCK_STREAM && protocol == unix.IPPROTO_TCP:
 		e.Transport, e.Over = TCP, s.number(6) == tcpClose
+		e.HasLayer = s.has(ownLayer)
 	case kind == unix.SOCK_DGRAM && protocol == unix.IPPROTO_UDP:
 		e.Transport = UDP
 	}

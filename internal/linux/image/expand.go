@@ -163,6 +163,7 @@ var (
 
 // sortOptions puts each option where CRIU has it. The others go into drover's own field.
 func sortOptions(all []SocketOption) (c criuOptions) {
+	isIPv6 := slices.ContainsFunc(all, func(o SocketOption) bool { return o.Level == unix.SOL_IPV6 }) // CRIU then ignores the options of IPv4
 	for _, o := range all {
 		value := make([]byte, 16)
 		copy(value, o.Value)
@@ -185,7 +186,7 @@ func sortOptions(all []SocketOption) (c criuOptions) {
 			if n != 0 {
 				c.socket = withNumber(c.socket, 24, uint64(binary.NativeEndian.Uint32(value[4:])))
 			}
-		case ipFields[[2]int{o.Level, o.Name}] != 0:
+		case ipFields[[2]int{o.Level, o.Name}] != 0 && isIPv6 == (o.Level == unix.SOL_IPV6):
 			c.ip = ifSet(c.ip, ipFields[[2]int{o.Level, o.Name}])
 		case o.Level == unix.SOL_TCP && tcpFields[o.Name] != 0:
 			c.tcp = ifSet(c.tcp, tcpFields[o.Name])

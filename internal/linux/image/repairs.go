@@ -26,6 +26,9 @@ const (
 const (
 	ownReadAt   = 1000 // timerfd_entry
 	ownOption   = 1000 // inet_sk_entry and unix_sk_entry; repeated
+	ownLayer    = 1001 // inet_sk_entry, like the next two
+	ownSteering = 1002
+	ownPlace    = 1003
 	ownFlags    = 1000 // reg_file_entry of a FIFO or a semaphore
 	ownPipeSize = 1001
 	ownCount    = 1002
@@ -83,9 +86,14 @@ type Socket struct {
 	ID, Inode uint64
 	Options   []SocketOption // only the options that CRIU does not save
 
-	Peer     uint64 // the inode at the other end of a unix socket of the tree, or 0
-	Unlinked bool   // see HasUnlinked
-	ShutDown bool   // a unix socket is shut down in either direction
+	IsConnection bool     // it is a TCP socket with a peer
+	HasLayer     bool     // see End.HasLayer
+	Binding      *Binding // nil unless it has a port and no peer
+
+	UnixBacklog int    // of a unix listener
+	Peer        uint64 // the inode at the other end of a unix socket of the tree, or 0
+	Unlinked    bool   // see HasUnlinked
+	ShutDown    bool   // a unix socket is shut down in either direction
 }
 
 // SocketOption is a value for setsockopt(2).
@@ -128,7 +136,7 @@ func ReadRepairs(dir string) (all Repairs, err error) {
 		case typeUnix:
 			all.Sockets = append(all.Sockets, socketOf(id, inner).withUnix(inner))
 		case typeInet:
-			all.Sockets = append(all.Sockets, socketOf(id, inner))
+			all.Sockets = append(all.Sockets, socketOf(id, inner).withInet(inner))
 		case typeEventfd:
 			all.Eventfds = append(all.Eventfds, Eventfd{ID: id, Flags: int(inner.number(2)), Count: inner.number(4)})
 		case typePipe:
@@ -195,7 +203,7 @@ func WriteRepairs(dir string, all Repairs) error {
 		changes[t.ID] = t.over
 	}
 	for _, s := range all.Sockets {
-		if len(s.Options) > 0 {
+		if len(s.Options) > 0 || s.HasLayer || s.IsSteered() {
 			changes[s.ID] = s.over
 		}
 	}
@@ -258,6 +266,12 @@ func (t Timer) over(entry []byte) []byte {
 func (s Socket) over(entry []byte) []byte {
 	for _, o := range s.Options {
 		entry = withText(entry, ownOption, string(withText(withNumbers(nil, 1, uint64(o.Level), 2, uint64(o.Name)), 3, string(o.Value))))
+	}
+	if s.HasLayer {
+		entry = withNumber(entry, ownLayer, 1)
+	}
+	if s.IsSteered() {
+		entry = appendBytes(withNumber(entry, ownPlace, uint64(s.Binding.Place)), ownSteering, memoryOf(s.Binding.Steering))
 	}
 	return entry
 }

@@ -7,13 +7,14 @@ import (
 )
 
 // Fields of a unix_sk_entry (images/sk-unix.proto).
-const unixType, unixState, unixFlags, unixPeer, unixShutdown, unixDeleted = 3, 4, 6, 8, 12, 15
+const unixType, unixState, unixFlags, unixBacklog, unixPeer, unixShutdown, unixDeleted = 3, 4, 6, 7, 8, 12, 15
 
 // withUnix adds what only a unix_sk_entry says of a socket.
 func (s Socket) withUnix(f fields) Socket {
 	if f.number(unixFlags)&unixExtern == 0 {
 		s.Peer = f.number(unixPeer)
 	}
+	s.UnixBacklog = int(f.number(unixBacklog))
 	s.ShutDown = f.number(unixShutdown) != 0
 	s.Unlinked = f.number(unixDeleted) != 0 && f.number(unixType) != unix.SOCK_DGRAM && f.number(unixState) == unix.BPF_TCP_ESTABLISHED
 	return s

@@ -2,14 +2,10 @@ package image
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 )
-
-// wholeQueues is the name of the original queuesImage while another lacks the withheld queues.
-const wholeQueues = "sk-queues.whole"
 
 // Packet is a message that waits in a unix socket.
 type Packet struct {
@@ -17,7 +13,7 @@ type Packet struct {
 	Files []uint64 // the ids of the open files that it carries
 }
 
-// WithholdQueues takes the queues that carry descriptors out of the images, until ReturnQueues, and returns them by the id
+// WithholdQueues takes the queues that carry descriptors out of the images, until ReturnOriginals, and returns them by the id
 // of the socket that has sent them. inFlight is the result of InFlight. A queue stays if it cannot be sent again from
 // outside the tree: its connection is shut down, or no process has its sender or one of its files open. So does one
 // with an empty packet, to which Go's sendmsg may add a byte.
@@ -58,24 +54,8 @@ func (r Repairs) WithholdQueues(dir string, inFlight map[uint64]int) (map[uint64
 			rest = append(withRecord(rest, entry), p.Data...)
 		}
 	})
-	if err := os.Link(filepath.Join(dir, queuesImage), filepath.Join(dir, wholeQueues)); err != nil {
+	if err := keepOriginal(dir, queuesImage); err != nil {
 		return nil, err
 	}
 	return withheld, replace(filepath.Join(dir, queuesImage), rest)
-}
-
-// ReturnQueues undoes WithholdQueues, also one that a crash has interrupted. It is idempotent.
-func ReturnQueues(dir string) error {
-	whole := filepath.Join(dir, wholeQueues)
-	_, err := os.Lstat(whole)
-	if err == nil {
-		err = os.Rename(whole, filepath.Join(dir, queuesImage))
-	}
-	if err == nil {
-		err = os.Remove(whole) // a rename between two links of one file leaves both
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }

@@ -1,4 +1,4 @@
-// Package sockopt lists, reads and sets the options of sockets that move.
+// Package sockopt lists, reads and sets the options and owners of sockets that move, and finds what they would lose.
 package sockopt
 
 import (
@@ -27,11 +27,18 @@ var (
 	ofTCP = optionsAt(unix.SOL_TCP, unix.TCP_SYNCNT, unix.TCP_LINGER2, unix.TCP_CONGESTION, unix.TCP_THIN_LINEAR_TIMEOUTS, unix.TCP_USER_TIMEOUT,
 		unix.TCP_NOTSENT_LOWAT, unix.TCP_SAVE_SYN, unix.TCP_INQ, unix.TCP_TX_DELAY, 44 /* TCP_RTO_MAX_MS */)
 	ofListeners = optionsAt(unix.SOL_TCP, unix.TCP_MAXSEG, unix.TCP_FASTOPEN, unix.TCP_DEFER_ACCEPT)
-	ofUDP       = optionsAt(unix.SOL_UDP, unix.UDP_SEGMENT, unix.UDP_GRO, unix.UDP_NO_CHECK6_TX, unix.UDP_NO_CHECK6_RX)
+	ofUDP       = optionsAt(unix.SOL_UDP, unix.UDP_SEGMENT, unix.UDP_GRO, unix.UDP_NO_CHECK6_TX, unix.UDP_NO_CHECK6_RX, unix.UDP_ENCAP)
+	// CRIU has these only for IPv4 sockets, but an IPv6 socket can serve IPv4 too.
+	ofMapped = optionsAt(unix.SOL_IP, unix.IP_PKTINFO, unix.IP_TOS, unix.IP_TTL)
+	// These concern only UDP and raw sockets.
+	ofDatagrams = slices.Concat(optionsAt(unix.SOL_SOCKET, unix.SO_TXTIME, 82 /* SO_RCVPRIORITY */),
+		optionsAt(unix.SOL_IP, unix.IP_RETOPTS, unix.IP_PASSSEC, unix.IP_CHECKSUM, unix.IP_RECVFRAGSIZE, unix.IP_RECVERR_RFC4884),
+		optionsAt(unix.SOL_IPV6, unix.IPV6_2292PKTINFO, unix.IPV6_2292HOPLIMIT, unix.IPV6_RECVHOPOPTS, unix.IPV6_RECVRTHDR, unix.IPV6_RECVDSTOPTS,
+			unix.IPV6_RECVFRAGSIZE, unix.IPV6_RECVERR_RFC4884, unix.IPV6_AUTOFLOWLABEL, unix.IPV6_CHECKSUM))
 )
 
 // OfCRIU returns the options that CRIU dumps and restores for a TCP connection, except the sizes of its buffers, its filter
-// and its link (dump_socket_opts, dump_ip_opts and dump_tcp_opts in CRIU). IP_TOS changes SO_PRIORITY, and so comes first.
+// and its link (dump_socket_opts, dump_ip_opts and dump_tcp_opts in CRIU).
 func OfCRIU(family int) []image.SocketOption {
 	ip := optionsAt(unix.SOL_IP, unix.IP_FREEBIND, unix.IP_PKTINFO, unix.IP_TOS, unix.IP_TTL)
 	if family == unix.AF_INET6 {
@@ -41,6 +48,17 @@ func OfCRIU(family int) []image.SocketOption {
 		optionsAt(unix.SOL_SOCKET, unix.SO_PRIORITY, unix.SO_RCVLOWAT, unix.SO_MARK, unix.SO_SNDTIMEO, unix.SO_RCVTIMEO, unix.SO_REUSEADDR,
 			unix.SO_REUSEPORT, unix.SO_DONTROUTE, unix.SO_NO_CHECK, unix.SO_BROADCAST, unix.SO_KEEPALIVE, unix.SO_OOBINLINE, unix.SO_LINGER),
 		optionsAt(unix.SOL_TCP, unix.TCP_NODELAY, unix.TCP_CORK, unix.TCP_KEEPCNT, unix.TCP_KEEPIDLE, unix.TCP_KEEPINTVL))
+}
+
+// CopyForCRIU gives a new TCP socket all the options of another that CRIU dumps, except a filter.
+func CopyForCRIU(to, from, family int) error {
+	for read, force := range map[int]int{unix.SO_SNDBUF: unix.SO_SNDBUFFORCE, unix.SO_RCVBUF: unix.SO_RCVBUFFORCE} {
+		size, err := unix.GetsockoptInt(from, unix.SOL_SOCKET, read)
+		if err = errors.Join(err, unix.SetsockoptInt(to, unix.SOL_SOCKET, force, size/2)); err != nil { // the kernel doubles it
+			return err
+		}
+	}
+	return Set(to, Get(from, append(OfCRIU(family), optionsAt(unix.SOL_SOCKET, unix.SO_BUF_LOCK, unix.SO_BINDTOIFINDEX)...)))
 }
 
 // OfConnection returns all options that move with a TCP connection: those of OfCRIU, and those that Changed looks at.
@@ -69,7 +87,7 @@ func kindOf(fd int) (k socketKind, err error) {
 
 func (k socketKind) options() []image.SocketOption {
 	all, known := map[int][]image.SocketOption{
-		unix.AF_UNIX: ofUnix, unix.AF_INET: ofIPv4, unix.AF_INET6: slices.Concat(ofIPv4, ofIPv6),
+		unix.AF_UNIX: ofUnix, unix.AF_INET: ofIPv4, unix.AF_INET6: slices.Concat(ofIPv4, ofMapped, ofIPv6),
 	}[k.family]
 	switch {
 	case !known:
@@ -79,7 +97,9 @@ func (k socketKind) options() []image.SocketOption {
 	case k.protocol == unix.IPPROTO_TCP:
 		return slices.Concat(ofAnySocket, all, ofTCP)
 	case k.protocol == unix.IPPROTO_UDP:
-		return slices.Concat(ofAnySocket, all, ofUDP)
+		return slices.Concat(ofAnySocket, all, ofDatagrams, ofUDP)
+	case k.family != unix.AF_UNIX:
+		return slices.Concat(ofAnySocket, all, ofDatagrams)
 	}
 	return slices.Concat(ofAnySocket, all)
 }
@@ -96,13 +116,19 @@ func NewDefaults(socket func(family, kind, protocol int) (int, error)) *Defaults
 }
 
 // Changed returns the options that CRIU leaves out, and in which a socket differs from a new one. The others follow the
-// target's settings.
+// target's settings. One of the options may be the owner: see OwnerIn.
 func (d *Defaults) Changed(fd int) (all []image.SocketOption, err error) {
 	k, err := kindOf(fd)
 	if err != nil {
 		return nil, err
 	}
+	if k.kind == unix.SOCK_STREAM && k.protocol == unix.IPPROTO_MPTCP { // it is restored as plain TCP
+		k.protocol = unix.IPPROTO_TCP
+	}
 	if err := d.prepare(k); err != nil {
+		return nil, err
+	}
+	if all, err = ownerOption(fd); err != nil {
 		return nil, err
 	}
 	var buf [64]byte
@@ -159,16 +185,36 @@ func Get(fd int, options []image.SocketOption) (all []image.SocketOption) {
 
 func get(fd int, o image.SocketOption, buf *[64]byte) (value []byte, has bool) {
 	size := uint32(len(buf))
-	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(o.Level), uintptr(o.Name), uintptr(unsafe.Pointer(buf)), uintptr(unsafe.Pointer(&size)), 0)
-	return buf[:min(int(size), len(buf))], e == 0
+	err := getsockopt(fd, o.Level, o.Name, buf[:], &size)
+	return buf[:min(int(size), len(buf))], err == nil
+}
+
+func getsockopt(fd, level, name int, into []byte, size *uint32) error {
+	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(level), uintptr(name),
+		uintptr(unsafe.Pointer(unsafe.SliceData(into))), uintptr(unsafe.Pointer(size)), 0)
+	if e != 0 {
+		return e
+	}
+	return nil
 }
 
 // Set sets as many socket options as it can, and names those that it could not set.
 func Set(fd int, options []image.SocketOption) (failed error) {
 	for _, o := range options {
-		if err := unix.SetsockoptString(fd, o.Level, o.Name, string(o.Value)); err != nil {
+		if err := set(fd, o); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("option %d of level %d: %w", o.Name, o.Level, err))
 		}
 	}
 	return failed
+}
+
+func set(fd int, o image.SocketOption) error {
+	if owner, is := OwnerIn(o); is {
+		return unix.Fchown(fd, owner.UID, owner.GID)
+	}
+	if o.Level != unix.SOL_IP || o.Name != unix.IP_TOS {
+		return unix.SetsockoptString(fd, o.Level, o.Name, string(o.Value))
+	}
+	priority, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY) // IP_TOS changes it
+	return errors.Join(err, unix.SetsockoptString(fd, o.Level, o.Name, string(o.Value)), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, priority))
 }

@@ -21,6 +21,9 @@ type TCP struct {
 	Waiting        uint32 // a listener's connections that it has not accepted
 	Unsent         uint32 // bytes; the FIN counts as one
 	Lost           uint32 // segments that have to be sent again
+	V6Only         bool   // of an IPv6 listener
+	ULP            string // the protocol above it, such as "tls" or "mptcp"
+	HasMD5         bool
 }
 
 // Takes reports whether s, a listener, would get a connection to that address.
@@ -28,12 +31,15 @@ func (s TCP) Takes(at netip.AddrPort) bool {
 	return at == s.Local || at.Port() == s.Local.Port() && s.Local.Addr().IsUnspecified()
 }
 
-// From include/uapi/linux/inet_diag.h: the sizes of inet_diag_req_v2 and inet_diag_msg, INET_DIAG_INFO and
-// INET_DIAG_CGROUP_ID.
+// From include/uapi/linux/inet_diag.h: the sizes of inet_diag_req_v2 and inet_diag_msg, and its attributes.
 const (
 	requestSize = 56
 	messageSize = 72
 	tcpInfo     = 2
+	v6Only      = 11
+	md5Keys     = 18
+	ulpInfo     = 19
+	ulpName     = 1 // within ulpInfo
 	cgroupID    = 21
 )
 
@@ -112,10 +118,17 @@ func parseTCP(b []byte) (TCP, error) {
 	}
 	const lostAt, unsentAt = unsafe.Offsetof(unix.TCPInfo{}.Lost), unsafe.Offsetof(unix.TCPInfo{}.Notsent_bytes)
 	for a := range rawnl.Each(b[messageSize:]) {
-		if a.Type == tcpInfo && len(a.Value) >= int(unsentAt)+4 {
+		switch {
+		case a.Type == tcpInfo && len(a.Value) >= int(unsentAt)+4:
 			s.Lost, s.Unsent = word(a.Value[lostAt:]), word(a.Value[unsentAt:])
-		} else if a.Type == cgroupID && len(a.Value) == 8 {
+		case a.Type == cgroupID && len(a.Value) == 8:
 			s.Cgroup = binary.NativeEndian.Uint64(a.Value)
+		case a.Type == v6Only && len(a.Value) == 1:
+			s.V6Only = a.Value[0] != 0
+		case a.Type == md5Keys:
+			s.HasMD5 = true
+		case a.Is(ulpInfo):
+			s.ULP = unix.ByteSliceToString(rawnl.Find(a.Value, ulpName))
 		}
 	}
 	return s, nil

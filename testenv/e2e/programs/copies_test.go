@@ -36,7 +36,7 @@ func TestACopyThatIsLeftFenced(t *testing.T) {
 // serveAndLeave has httpd serve on beta, with its copy left on alpha.
 func serveAndLeave(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
-	s.Do(t, "run", "web", "--host", "alpha", "--address", "10.77.0.60/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd", "-listen", "10.77.0.60:8080")
+	s.Do(t, "run", "web", "--host", "alpha", "--address", "10.77.0.60/24", "--", "httpd", "-listen", "10.77.0.60:8080")
 	fixture.Dial(t, s.Client, "10.77.0.60:8080")
 	s.Move(t, "web", "beta", "--source-final-state", "stopped")
 	s.AwaitWorkload(t, "web", "the copy is shown", func(w api.Workload) bool {
@@ -124,7 +124,7 @@ func keepNewestFiles(t *testing.T, s *fixture.Cluster) {
 func removeCopyOfHost(t *testing.T, s *fixture.Cluster) {
 	link := strings.TrimSpace(hosttest.Run(t, s.Alpha.Host, "sh", "-c", "ip -o route show 10.77.0.0/24 | grep -o 'dev [^ ]*' | cut -d' ' -f2"))
 	hosttest.Run(t, s.Alpha.Host, "ip", "address", "add", "10.77.0.61/24", "dev", link)
-	d, err := s.Alpha.Start(t.Context(), "served", []string{"httpd", "-listen", "10.77.0.61:8080"}, "GODEBUG=multipathtcp=0")
+	d, err := s.Alpha.Start(t.Context(), "served", []string{"httpd", "-listen", "10.77.0.61:8080"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func TestDrills(t *testing.T) {
 	for i := range *drilled - 1 {
 		name, web := fmt.Sprint("web-", i), fmt.Sprint("10.77.0.", 50+i)
 		addresses = append(addresses, web)
-		s.Do(t, "run", name, "--host", "alpha", "--address", web+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd")
+		s.Do(t, "run", name, "--host", "alpha", "--address", web+"/24", "--", "httpd")
 		fixture.Dial(t, s.Client, web+":8080")
 		s.Do(t, "protect", name, "--every", "1h", "--tcp", "8080", "--http", "8080/", "--to", keepers[i%2].Name)
 	}

@@ -45,7 +45,7 @@ func namesResolveAndHostsReach(t *testing.T, s *fixture.Cluster) {
 	}
 
 	const address = "10.77.0.60"
-	s.Do(t, "run", "web", "--host", "alpha", "--address", address+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "sh", "-c", `
+	s.Do(t, "run", "web", "--host", "alpha", "--address", address+"/24", "--", "sh", "-c", `
 httpd & nameserver -ask 127.0.0.53:53 &
 while :; do echo "libc $(getent ahostsv4 app.example.com | head -n 1)"; echo "own $(getent hosts $(hostname))"; sleep 0.1; done`)
 	finds := func(says string) {

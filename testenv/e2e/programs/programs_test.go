@@ -30,7 +30,7 @@ func TestProgramsMove(t *testing.T) {
 		{"a postgres in the middle of a transaction", postgresMoves},
 		{"a python with threads, a child and pipes", pythonMoves},
 		{"node", nodeMoves},
-		{"a Go server without multipath TCP", goServerMoves},
+		{"a Go server", goServerMoves},
 		{"a pair that shares System V memory", func(t *testing.T, s *fixture.Cluster) { pairMoves(t, s, "sysv") }},
 		{"System V objects of several kinds, of another user", systemVMoves},
 		{"processes that write to System V memory and leave some", segmentsMove},
@@ -296,8 +296,11 @@ func nodeMoves(t *testing.T, s *fixture.Cluster) {
 	countsOn(t, s, "site", "10.77.0.54:8080")
 }
 
+// withMPTCP turns multipath TCP on in a command's own network, as Debian's kernels have it.
+const withMPTCP = "echo 1 > /proc/sys/net/mptcp/enabled && "
+
 func goServerMoves(t *testing.T, s *fixture.Cluster) {
-	s.Do(t, "run", "api", "--host", "alpha", "--address", "10.77.0.55/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd", "-listen", "10.77.0.55:8080")
+	s.Do(t, "run", "api", "--host", "alpha", "--address", "10.77.0.55/24", "--", "sh", "-c", withMPTCP+"exec httpd -listen 10.77.0.55:8080")
 	countsOn(t, s, "api", "10.77.0.55:8080")
 }
 
@@ -409,13 +412,11 @@ func saysMore(t *testing.T, s *fixture.Cluster, name, figure string, than int) (
 // doctorSaysHowToMend starts programs as people do and asks the doctor, who refuses them; as the doctor
 // says, they move (TestProgramsMove).
 func doctorSaysHowToMend(t *testing.T, s *fixture.Cluster) {
-	const withMPTCP = "echo 1 > /proc/sys/net/mptcp/enabled && " // in the service's own network, as Debian's kernels have it
 	for _, c := range []struct {
 		name, address, mend string
 		command             []string
 		why                 string
 	}{
-		{"api", "10.77.0.55", "GODEBUG=multipathtcp=0", []string{"sh", "-c", withMPTCP + "exec httpd -listen 10.77.0.55:8080"}, "MPTCP"},
 		{"site", "10.77.0.54", "--io-uring", []string{"node", "-e", nodeServer}, "io_uring"},
 	} {
 		t.Run(c.why, func(t *testing.T) {

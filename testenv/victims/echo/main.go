@@ -8,7 +8,7 @@
 //
 //	{"requests":1200,"answers":1200,"lost":0,"repeated":0,"longest_gap_ms":3.2}
 //
-// The server uses plain TCP, because CRIU cannot dump Go's default MPTCP socket.
+// The server uses plain TCP, because CRIU alone cannot dump Go's default MPTCP socket.
 //
 //go:debug multipathtcp=0
 package main

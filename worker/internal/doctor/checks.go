@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"drover/engine"
@@ -102,6 +103,9 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	}
 	if err := network.Inspect(tree, w, in.devices.Tuns); err != nil {
 		return errs.Wrap(err, "look at the network of service %s", w.Name)
+	}
+	if err := errors.Join(network.FindFollowers(tree, sets.Mentions(w)), in.sockets.CheckOwners()); err != nil {
+		return errs.Wrap(err, "look at the sockets of service %s", w.Name)
 	}
 	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)

@@ -59,7 +59,7 @@ func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
 	for _, c := range []struct{ what, check, detail, fix string }{
 		{"io_uring", "descriptors", "io_uring cannot be dumped: process %d", "kernel.io_uring_disabled"},
 		{"userfaultfd", "descriptors", "userfaultfd cannot be dumped: process %d", "userfaultfd"},
-		{"mptcp", "sockets", "MPTCP cannot be dumped: process %d", "GODEBUG=multipathtcp=0"},
+		{"md5", "sockets", "TCP MD5 or TCP-AO keys would lose that: process %d", "--mode cold"},
 		{"vsock", "sockets", "AF_VSOCK cannot be dumped: process %d", "close such sockets"},
 		{"device", "devices", "device /dev/fuse cannot be dumped: process %d", "close the device"},
 	} {

@@ -82,16 +82,10 @@ var deeds = map[string]func() error{
 		return keep(fd, errnoOrNil(errno))
 	},
 	"eventfd": func() error { return keep(unix.Eventfd(0, 0)) },
-	"mptcp": func() error {
-		runtime.LockOSThread() // the machine may have it turned off, so the socket gets a network of its own
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		if err := os.WriteFile("/proc/sys/net/mptcp/enabled", []byte("1"), 0); err != nil {
-			return err
-		}
-		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, unix.IPPROTO_MPTCP)
-		return errors.Join(err, unix.Listen(fd, 1))
+	"md5": func() error {
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
+		key := &unix.TCPMD5Sig{Addr: unix.SockaddrStorage{Family: unix.AF_INET}, Keylen: 1}
+		return errors.Join(err, unix.SetsockoptTCPMD5Sig(fd, unix.SOL_TCP, unix.TCP_MD5SIG, key), unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(fd, 1))
 	},
 	"vsock":    func() error { return keep(unix.Socket(unix.AF_VSOCK, unix.SOCK_STREAM, 0)) },
 	"device":   func() error { return keep(unix.Open("/dev/fuse", unix.O_RDWR, 0)) },

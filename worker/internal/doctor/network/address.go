@@ -118,11 +118,11 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	}
 	clear := true
 	for _, l := range inv.Listeners {
-		if i := slices.IndexFunc(dst.Ports, func(have workerapi.Listener) bool { return Clash(l, have) }); i >= 0 {
+		if i := slices.IndexFunc(dst.Ports, func(have workerapi.Listener) bool { return Clash(l, have) || mayClash(l, have) }); i >= 0 {
 			clear = false
 			f.Refuse("ports", "end what listens there, or give the service an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, dst.Ports[i].Address)
 		}
-		if addr, ok := addressNeeded(l); ok && !dst.Addrs[addr] && addr != address.Addr() && !slices.Contains(inv.SetAddresses, addr.String()) {
+		if addr, ok := addressNeeded(l); ok && !l.Follows && !dst.Addrs[addr] && addr != address.Addr() && !slices.Contains(inv.SetAddresses, addr.String()) {
 			if clear = false; l.Connected {
 				f.Resettable("ports", inv, "have it use an address that moves with it", "a connected UDP socket of it has the address %s, which this host does not have", addr)
 				continue

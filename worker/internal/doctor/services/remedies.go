@@ -31,9 +31,6 @@ func remedies(tree *base.Tree, undumpable []base.Owner, w supervisor.Watch) (all
 	} else if has("io_uring") {
 		all = append(all, remedy{what: "an io_uring", lines: []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})
 	}
-	if has("MPTCP") {
-		all = append(all, byVariable(w, "sockets for multipath TCP", "GODEBUG", "multipathtcp=0"))
-	}
 	// On arm64, CRIU's code in a process shares its pages with its data (compel/arch/aarch64/scripts/compel-pack.lds.S).
 	if onARM64 := slices.Contains(tree.Inv.CPU.Features, "asimd"); onARM64 && memory.DeniesWriteExec(tree) {
 		all = append(all, remedy{what: "a ban on writable code, which CRIU needs on arm64", lines: []string{"MemoryDenyWriteExecute=no"}})

@@ -3,7 +3,9 @@ package sets
 import (
 	"os"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
@@ -15,9 +17,22 @@ import (
 const mostNaming = 16
 
 // endpointsOf returns the local endpoints that a tree's command lines, variables and configuration name.
-func endpointsOf(w workload.Status) []string {
-	var programs, words []string
-	var p configuration.Program
+func endpointsOf(w workload.Status) []string { return allFiles.Endpoints(programOf(w)) }
+
+// Mentions returns a function that reports whether those have an address or a name. It reads them at its first call.
+func Mentions(w workload.Status) func(word string) bool {
+	words := sync.OnceValue(func() map[string]bool {
+		p, words := programOf(w)
+		return allFiles.Words(p, slices.Concat(words, w.Spec.Command))
+	})
+	return func(word string) bool { return words()[word] }
+}
+
+var allFiles = configuration.Host{Moves: func(string) bool { return false }}
+
+// programOf returns what a tree runs, with its command lines and variables.
+func programOf(w workload.Status) (p configuration.Program, words []string) {
+	var programs []string
 	pids := proc.Tree(w.Pid, w.Cgroup)
 	for _, pid := range pids[:min(len(pids), mostNaming)] {
 		if program, err := os.Readlink(proc.Path(pid, "exe")); err == nil {
@@ -35,5 +50,5 @@ func endpointsOf(w workload.Status) []string {
 	if p.Names = append(discover.NamesOf(programs), w.Spec.Find.Unit); w.Spec.Traits().OwnRoot {
 		p = configuration.Program{} // it does not read the host's files
 	}
-	return configuration.Host{Moves: func(string) bool { return false }}.Endpoints(p, words)
+	return p, words
 }

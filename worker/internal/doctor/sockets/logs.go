@@ -15,7 +15,10 @@ import (
 // logPaths are where a host's journal listens for datagrams, as syslog(3) and sd_journal_send(3) send them.
 var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/socket", "/dev/log"}
 
-// noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only
+// notifyPath is where systemd listens for sd_notify(3). Some programs keep their socket to it.
+const notifyPath = "/run/systemd/notify"
+
+// noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the journal or systemd. Only
 // trees in the host's own namespaces are sure to find the same service at the same path on another host.
 func (src *Source) noteLogSocket(ctx context.Context, name string, pid int, peer string) {
 	if src.tree.Spec.Traits().Sandboxed {
@@ -25,7 +28,7 @@ func (src *Source) noteLogSocket(ctx context.Context, name string, pid int, peer
 	switch {
 	case peer == supervisor.JournalStream:
 		o.Greeting = supervisor.JournalGreeting(ctx, pid)
-	case !slices.Contains(logPaths, peer):
+	case !slices.Contains(logPaths, peer) && peer != notifyPath:
 		return
 	}
 	src.LogSockets = append(src.LogSockets, o)
@@ -40,6 +43,8 @@ func (dst *Target) CheckLogSockets(f *base.Findings, inv workerapi.Inventory) {
 		}
 	}
 	switch {
+	case slices.Contains(missing, notifyPath):
+		f.Refuse("journal", "choose a target with systemd", "the service reports to systemd, which does not run on this host")
 	case len(missing) > 0:
 		f.Refuse("journal", "start the log service here: systemctl start systemd-journald", "the service logs to %s, and nothing listens there on this host", strings.Join(missing, ", "))
 	case len(inv.Options.Outlets) > 0:

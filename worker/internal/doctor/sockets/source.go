@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -27,7 +28,7 @@ type Source struct {
 	Connections []Connection            // established TCP connections, except relayed ones and those with the host's services
 	Unix        UnixConnections         // unix connections whose other end is outside the tree
 	OtherEnds   map[base.Owner]OtherEnd // for the entries of Unix
-	Undumpable  []base.Owner            // sockets that CRIU cannot dump; What is the family or protocol, such as "MPTCP"
+	Undumpable  []base.Owner            // sockets that CRIU cannot dump; What is the family or protocol, such as "SCTP"
 	LogSockets  []engine.Outlet         // connections to the journal, which a restore makes again on the target
 
 	tree  *base.Tree
@@ -36,13 +37,16 @@ type Source struct {
 	tcpTables  *tables[socktab.TCP]
 	unixTables *tables[socktab.Unix]
 
-	sockets   map[string]heldSocket // by "socket:[inode]"
-	peers     map[string]base.Owner // the outside ends of the tree's unix sockets, by "socket:[inode]"
-	datagrams map[string]bool       // whether each entry of peers is a datagram socket
-	servers   map[string]bool       // whether each of the peers has accepted its connection
-	relayed   []Connection          // TCP connections that this host will relay after a move; What names the two ends
-	flows     []network.Flow        // the conntrack entries by which the host forwards the workload's address to its container
-	pipes     map[string]pipeEnds   // by "pipe:[inode]"
+	sockets   map[string]heldSocket  // by "socket:[inode]"
+	peers     map[string]base.Owner  // the outside ends of the tree's unix sockets, by "socket:[inode]"
+	datagrams map[string]bool        // whether each entry of peers is a datagram socket
+	servers   map[string]bool        // whether each of the peers has accepted its connection
+	layered   []base.Owner           // TCP connections with a protocol above them; What describes each
+	guarded   []base.Owner           // sockets that would lose a protection; What is a sockopt.Extras.Guard
+	owners    map[sockopt.Owner]bool // of the internet sockets, except root
+	relayed   []Connection           // TCP connections that this host will relay after a move; What names the two ends
+	flows     []network.Flow         // the conntrack entries by which the host forwards the workload's address to its container
+	pipes     map[string]pipeEnds    // by "pipe:[inode]"
 	cutPipes  []cutPipe
 }
 
@@ -51,7 +55,7 @@ func NewSource(tree *base.Tree, files *files.Source) *Source {
 	return &Source{
 		tree: tree, files: files, OtherEnds: map[base.Owner]OtherEnd{}, sockets: map[string]heldSocket{},
 		peers: map[string]base.Owner{}, datagrams: map[string]bool{}, servers: map[string]bool{}, pipes: map[string]pipeEnds{},
-		tcpTables: newTables(listTCP), unixTables: newTables(socktab.ListUnix),
+		owners: map[sockopt.Owner]bool{}, tcpTables: newTables(listTCP), unixTables: newTables(socktab.ListUnix),
 	}
 }
 
@@ -77,7 +81,7 @@ var (
 		unix.AF_VSOCK: "AF_VSOCK", unix.AF_ALG: "AF_ALG", unix.AF_BLUETOOTH: "Bluetooth", unix.AF_CAN: "CAN", unix.AF_XDP: "AF_XDP",
 		unix.AF_TIPC: "TIPC", unix.AF_KEY: "AF_KEY", unix.AF_SMC: "SMC", unix.AF_RDS: "RDS", unix.AF_QIPCRTR: "QIPCRTR", unix.AF_NFC: "NFC",
 	}
-	protocolNames = map[int]string{unix.IPPROTO_MPTCP: "MPTCP", unix.IPPROTO_SCTP: "SCTP", unix.IPPROTO_DCCP: "DCCP", 256: "SMC"}
+	protocolNames = map[int]string{unix.IPPROTO_SCTP: "SCTP", unix.IPPROTO_DCCP: "DCCP", 256: "SMC"}
 )
 
 // Inspect inspects each socket once.
@@ -120,6 +124,16 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 	}
 	option := func(o int) int { v, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, o); return v }
 	kind, protocol := option(unix.SO_TYPE), option(unix.SO_PROTOCOL)
+	extras, err := sockopt.ReadExtras(fd)
+	if err != nil {
+		return errs.New(errs.Failed, "look at socket %d of process %d: %w", s.fd, s.host, err)
+	}
+	if extras.Guard != "" {
+		src.noteGuard(s.Owner, extras.Guard)
+	}
+	if protocol == unix.IPPROTO_MPTCP { // its listener is restored as plain TCP
+		protocol = unix.IPPROTO_TCP
+	}
 	s.What = ""
 	switch {
 	case !slices.Contains(dumpableFamilies, family):
@@ -131,8 +145,10 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 		src.files.NoteUnixSocket(unixName(unix.Getsockname(fd)))
 		src.noteLogSocket(ctx, name, s.host, unixName(unix.Getpeername(fd)))
 	case kind == unix.SOCK_RAW: // CRIU dumps it whatever its protocol, and it has no port
+		src.noteOwner(s)
 	case family == unix.AF_INET || family == unix.AF_INET6:
 		s.What = protocolNames[protocol]
+		src.noteOwner(s)
 		src.internet(s.Owner, fd, family, kind, protocol, option(unix.SO_ACCEPTCONN) != 0)
 		src.suspectInternet(s, fd, family, protocol, option(unix.SO_ACCEPTCONN) != 0)
 	}
@@ -148,14 +164,12 @@ func (src *Source) internet(o base.Owner, fd, family, kind, protocol int, listen
 	if protocol == unix.IPPROTO_TCP && !listens {
 		remote := addressOf(unix.Getpeername(fd)) // it has none if it has just ended, or has not begun
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && isConnection(int(info.State)) && remote.IsValid() {
-			src.Connections = append(src.Connections, Connection{o, local, remote})
+			src.noteConnection(Connection{o, local, remote}, sockopt.LayerName(sockopt.ULP(fd)))
 		}
 		return
 	}
 	name := map[int]string{unix.SOCK_STREAM: "tcp", unix.SOCK_DGRAM: "udp"}[kind]
-	if protocol == unix.IPPROTO_MPTCP {
-		name = "mptcp"
-	} else if family == unix.AF_INET6 && name != "" {
+	if family == unix.AF_INET6 && name != "" {
 		name += "6"
 	}
 	if name == "" || local.Port() == 0 || kind == unix.SOCK_STREAM && !listens {
@@ -204,11 +218,16 @@ func inodeOf(name string) uint32 {
 
 // familyFixes say how to do without a kind of socket.
 var familyFixes = map[string]string{
-	"MPTCP": "start it without multipath TCP: GODEBUG=multipathtcp=0 for a Go program",
-	"SMC":   "start it without smc_run",
+	"SMC": "start it without smc_run",
 }
 
-// CheckFamilies refuses each family and protocol that CRIU cannot dump.
+func (src *Source) noteGuard(o base.Owner, guard string) {
+	o.What = guard
+	src.guarded = append(src.guarded, o)
+}
+
+// CheckFamilies refuses each family and protocol that CRIU cannot dump, and each protection that it would drop.
 func (src *Source) CheckFamilies(f *base.Findings) {
+	f.RefuseEach("sockets", src.guarded, nil, "move it with --mode cold", "a socket with %s would lose that: %s")
 	f.RefuseEach("sockets", src.Undumpable, familyFixes, "close such sockets before the move", "sockets of the kind %s cannot be dumped: %s")
 }

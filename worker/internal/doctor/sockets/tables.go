@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/proc"
+	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	"drover/worker/internal/network"
 )
@@ -66,10 +67,14 @@ func listTCP() (map[uint32]socktab.TCP, error) {
 func (src *Source) fromTables(ctx context.Context, name string, s heldSocket) (done bool) {
 	link := proc.Path(s.host, "fd/"+strconv.Itoa(s.fd))
 	switch protocol := proc.SocketProtocol(link); {
-	case protocol == "TCP", protocol == "TCPv6":
+	case strings.HasPrefix(protocol, "TCP"), strings.HasPrefix(protocol, "MPTCP"): // plain TCP too, if such a listener has accepted it
 		c, _ := src.tcpTables.find(s.host, inodeOf(name)) // one that has ended, or has not begun, is in no table
 		if done = src.tcpTables.err == nil && c.State != socktab.Listening; done && isConnection(int(c.State)) {
-			src.Connections = append(src.Connections, Connection{s.Owner, c.Local, c.Remote})
+			src.noteConnection(Connection{s.Owner, c.Local, c.Remote}, sockopt.LayerName(c.ULP))
+			src.noteOwner(s)
+			if c.HasMD5 {
+				src.noteGuard(s.Owner, sockopt.Keys)
+			}
 		}
 	case strings.HasPrefix(protocol, "UNIX") && s.fd > unix.Stderr: // the output's peer counts also if it has gone
 		own, _ := src.unixTables.find(s.host, inodeOf(name))

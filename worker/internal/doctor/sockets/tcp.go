@@ -21,6 +21,16 @@ type Connection struct {
 	Local, Remote netip.AddrPort
 }
 
+// noteConnection records a connection. layer is its sockopt.Extras.Layer.
+func (src *Source) noteConnection(c Connection, layer string) {
+	if layer == "" {
+		src.Connections = append(src.Connections, c)
+		return
+	}
+	c.What = fmt.Sprintf("from %s to %s with %s", c.Local, c.Remote, layer)
+	src.layered = append(src.layered, c.Owner)
+}
+
 // findRelayed moves from Connections to relayed the connections at the host's own address that this host can forward to
 // the workload after a move. That needs a cluster network.
 func (src *Source) findRelayed() error {
@@ -107,6 +117,8 @@ func (src *Source) dropServicePorts() {
 // CheckTCP reports which of the tree's established TCP connections survive a move, and refuses the others.
 func (src *Source) CheckTCP(f *base.Findings, o *engine.Options) {
 	checkConnections(f, o, src.tree.Inv, src.Connections, src.relayed)
+	o.TCPEstablished = o.TCPEstablished || len(src.layered) > 0
+	checkStaying(f, src.tree.Inv, "tcp", src.layered, "try again when they have ended, or move it with --mode cold")
 }
 
 // CheckNAT reads the host's conntrack entries for a container with its own network namespace, and refuses the

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // endpoint matches a port on loopback, or the path of a Unix socket as servers' configurations write it.
@@ -19,6 +20,26 @@ func (h Host) Endpoints(p Program, words []string) (all []string) {
 		all = append(all, endpointsIn(line)...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
+}
+
+// Words returns the names and IP addresses in the same places as Endpoints, among other words. A name with dots is also
+// there up to its first dot.
+func (h Host) Words(p Program, texts []string) map[string]bool {
+	all := map[string]bool{}
+	lines := slices.AppendSeq(slices.Clone(texts), h.settings(slices.DeleteFunc(h.own(p.Names, p.Args), h.ignores)))
+	isSeparator := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(".:-", r)
+	}
+	for _, line := range lines {
+		for word := range strings.FieldsFuncSeq(strings.ToLower(line), isSeparator) {
+			all[word] = true // an IPv6 address
+			for part := range strings.SplitSeq(word, ":") {
+				label, _, _ := strings.Cut(part, ".")
+				all[part], all[label] = true, true
+			}
+		}
+	}
+	return all
 }
 
 func endpointsIn(text string) (all []string) {

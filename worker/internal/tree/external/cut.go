@@ -44,6 +44,9 @@ func (p Policy) cuts(e image.End) bool {
 	local, agreed := e.Local.Addr(), p.Options.ResetConnections
 	switch e.Transport {
 	case image.TCP:
+		if e.HasLayer { // the dump has failed unless that is allowed
+			return true
+		}
 		if p.NAT != nil {
 			return p.NAT.Binds(e.Local, e.Peer) && !isPeer(e.Peer, p.Options)
 		}

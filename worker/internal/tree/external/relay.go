@@ -46,7 +46,7 @@ func Readdress(images string, p Policy) ([]routed.Relayed, error) {
 	if err != nil {
 		return nil, errs.WrapAs(errs.Failed, err, "find the connections in the images")
 	}
-	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP })
+	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP || e.HasLayer })
 	var all []image.Connection
 	for _, e := range ends {
 		if !p.inSet(e) {

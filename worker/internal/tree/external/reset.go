@@ -38,6 +38,10 @@ func (all Connections) Reset(pids []int) error {
 		if err := unix.Fstat(fd, &st); err != nil || st.Ino != uint64(e.Inode) {
 			return err
 		}
+		if e.HasLayer {
+			_ = resetTCP(fd) // MPTCP has no repair mode, and TLS may only be shut down; the other steps take effect
+			return nil
+		}
 		if e.Transport == image.TCP {
 			return resetTCP(fd)
 		}

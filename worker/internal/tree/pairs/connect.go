@@ -141,7 +141,7 @@ func (s Sockets) connect(server, client End) error {
 	case s[server.Inode] != nil:
 		return nil
 	case len(server.Name)+len(client.Name) == 0:
-		return client.PeerUser.does(func() error {
+		return client.PeerUser.Does(func() error {
 			fds, err := unix.Socketpair(unix.AF_UNIX, server.Kind|unix.SOCK_CLOEXEC, 0)
 			if err == nil {
 				s.keep(server, fds[0])
@@ -170,14 +170,14 @@ func (s Sockets) accept(server, client End) error {
 	}
 	defer client.unlink()
 	s.keep(client, fd)
-	if err := client.PeerUser.does(func() error { return unix.Listen(listener, 1) }); err != nil {
+	if err := client.PeerUser.Does(func() error { return unix.Listen(listener, 1) }); err != nil {
 		return err
 	}
 	// Any process can connect to an abstract name. Its connection must neither block ours nor be mistaken for it.
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return err
 	}
-	if err := server.PeerUser.does(func() error { return unix.Connect(fd, &unix.SockaddrUnix{Name: string(server.Name)}) }); err != nil {
+	if err := server.PeerUser.Does(func() error { return unix.Connect(fd, &unix.SockaddrUnix{Name: string(server.Name)}) }); err != nil {
 		return err
 	}
 	if fd, _, err = unix.Accept4(listener, unix.SOCK_CLOEXEC); err != nil {
@@ -216,23 +216,6 @@ func (e End) unlink() {
 	if e.hasPath() {
 		_ = unix.Unlink(string(e.Name)) // else the next bind fails
 	}
-}
-
-// does calls f with u's effective ids and groups, on the calling thread only. Afterwards it restores the effective uid,
-// but not the groups.
-func (u User) does(f func() error) error {
-	const same = math.MaxUint32
-	set := func(call uintptr, id uint32) error {
-		if _, _, e := unix.RawSyscall(call, same, uintptr(id), same); e != 0 {
-			return fmt.Errorf("take the id %d: %w", id, e)
-		}
-		return nil
-	}
-	own := uint32(unix.Geteuid())
-	if err := errors.Join(unix.Setgroups(u.Groups), set(unix.SYS_SETRESGID, u.GID), set(unix.SYS_SETRESUID, u.UID)); err != nil {
-		return err
-	}
-	return errors.Join(f(), set(unix.SYS_SETRESUID, own))
 }
 
 // send writes the packets that the other end has not read yet.

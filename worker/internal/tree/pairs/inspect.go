@@ -14,6 +14,7 @@ import (
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	"drover/worker/internal/network"
 )
@@ -156,7 +157,7 @@ func (e *End) complete(h holder, socket socktab.Unix) error {
 	e.NonBlocking, e.Options = info.OpenFlags()&unix.O_NONBLOCK != 0, optionsOf(fd)
 	var unknown error
 	e.Kind, unknown = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE)
-	e.PeerUser, err = peerUser(fd)
+	e.PeerUser, err = sockopt.PeerUser(fd)
 	return errors.Join(unknown, err)
 }
 

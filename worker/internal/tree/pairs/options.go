@@ -58,19 +58,3 @@ func (o Option) set(fd int) error {
 }
 
 // peerUser returns the user who has made the other end.
-func peerUser(fd int) (User, error) {
-	peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
-	if err != nil {
-		return User{}, err
-	}
-	const few, most = 64, 65536 // groups
-	groups, err := option(fd, unix.SO_PEERGROUPS, 4*few)
-	if errors.Is(err, unix.ERANGE) {
-		groups, err = option(fd, unix.SO_PEERGROUPS, 4*most)
-	}
-	u := User{UID: peer.Uid, GID: peer.Gid}
-	for ; len(groups) >= 4; groups = groups[4:] {
-		u.Groups = append(u.Groups, int(binary.NativeEndian.Uint32(groups)))
-	}
-	return u, err
-}

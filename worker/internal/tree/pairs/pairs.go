@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 
 	"drover/internal/errs"
+	"drover/internal/linux/sockopt"
 )
 
 // endsImage lists a tree's ends among its images, if it has any. mostRead bounds what is read of it, in bytes.
@@ -32,18 +33,11 @@ type End struct {
 	Kind  int    `json:"kind"`           // SOCK_STREAM or SOCK_SEQPACKET
 	Name  []byte `json:"name,omitempty"` // see socktab.UnixName
 	// Accepted says that the name is that of a listener.
-	Accepted    bool     `json:"accepted,omitempty"`
-	PeerUser    User     `json:"peer_user"`
-	NonBlocking bool     `json:"non_blocking,omitempty"`
-	Shutdown    uint8    `json:"shutdown,omitempty"` // see socktab.Unix
-	Options     []Option `json:"options,omitempty"`
-}
-
-// User is what SO_PEERCRED and SO_PEERGROUPS say of the other end.
-type User struct {
-	UID    uint32 `json:"uid"`
-	GID    uint32 `json:"gid"`
-	Groups []int  `json:"groups,omitempty"`
+	Accepted    bool         `json:"accepted,omitempty"`
+	PeerUser    sockopt.User `json:"peer_user"`
+	NonBlocking bool         `json:"non_blocking,omitempty"`
+	Shutdown    uint8        `json:"shutdown,omitempty"` // see socktab.Unix
+	Options     []Option     `json:"options,omitempty"`
 }
 
 // Write adds a tree's ends to its images.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/linux/sockopt"
 )
 
 func must(t *testing.T, err error) {
@@ -69,7 +70,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 			return served[0], called[0]
 		}
 		a, b := inspect(server, client)
-		a.PeerUser = User{33, 34, []int{35, 36}}
+		a.PeerUser = sockopt.User{33, 34, []int{35, 36}}
 		made, err := Connect([]Arrived{{Ends: []End{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
 		must(t, err)
 		defer made[a.Inode].Close()

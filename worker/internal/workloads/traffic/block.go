@@ -24,6 +24,9 @@ func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
 	}
 	for _, l := range ports {
 		addr, _ := netip.ParseAddr(l.Address) // the zero address matches any
+		if l.Follows {
+			addr = netip.Addr{}
+		}
 		at := netip.AddrPortFrom(addr, uint16(l.Port))
 		if l.IsUDP() {
 			b.UDP = append(b.UDP, at)

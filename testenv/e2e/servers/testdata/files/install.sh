@@ -9,8 +9,8 @@ cat >>/etc/samba/smb.conf <<'END'
    valid users = @staff-share
 END
 
-# These are the only changes for drover's sake. The host's own addresses and a connection to its D-Bus do not move.
-sed -i 's|^\[global\]|&\n   interfaces = 10.77.0.50/24\n   nmbd bind explicit broadcast = no\n   multicast dns register = no|' /etc/samba/smb.conf
+# This is the only change for drover's sake. A connection to the host's D-Bus does not move.
+sed -i 's|^\[global\]|&\n   multicast dns register = no|' /etc/samba/smb.conf
 systemctl restart smbd nmbd
 
 # A compose project with a named volume, a directory of the host, and a file of settings.

@@ -59,11 +59,9 @@ END
 chmod +x /usr/local/sbin/dump-site
 echo '0 0 29 2 * root /usr/local/sbin/dump-site' >/etc/cron.d/dump-site
 
-# These are the only changes for drover's sake, as its doctor advises them. CRIU cannot dump an io_uring or the socket to
-# systemd, and the host's own addresses do not move.
+# These are the only changes for drover's sake, as its doctor advises them. CRIU cannot dump an io_uring.
 mkdir -p /etc/systemd/system/mariadb.service.d /etc/systemd/system/named.service.d
 printf '[Service]\nEnvironment=MYSQLD_OPTS=--innodb-use-native-aio=0\n' >/etc/systemd/system/mariadb.service.d/movable.conf
-printf '[Service]\nSystemCallFilter=~io_uring_setup:ENOSYS\nType=simple\n' >/etc/systemd/system/named.service.d/movable.conf
-sed -i '/listen-on/d; s/^options {/&\n\tlisten-on { 10.77.0.50; };\n\tlisten-on-v6 { none; };/' /etc/bind/named.conf.options
+printf '[Service]\nSystemCallFilter=~io_uring_setup:ENOSYS\n' >/etc/systemd/system/named.service.d/movable.conf
 systemctl daemon-reload
 systemctl restart mariadb named
