@@ -30,7 +30,7 @@ var pageDoctor = page{
 
 With --unit, --container, --cgroup or --pid, it checks an unmanaged service without adopting it. Give the flags that drover adopt would get. SERVICE is then optional, and is the name that it would have.
 
-The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as io_uring and userfaultfd.
+The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as devices and userfaultfd.
 
 Data files that are open or mapped outside volumes must be identical on the target. Files that the service writes must be in a volume. A volume must not be used by another service or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
 	usual: "to fallback",

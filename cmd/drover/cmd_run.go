@@ -30,7 +30,7 @@ Without --user, COMMAND has full root access to its host. The namespaces are not
 
 COMMAND runs under a small init that reaps orphans and forwards signals. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
 
-io_uring is disabled (ENOSYS), because a process that uses it cannot move. Programs fall back to other system calls.
+io_uring is disabled (ENOSYS), because only a plain, idle ring can move live. Programs fall back to other system calls.
 
 Output goes to files on the host; see drover logs. The service survives a restart of the worker, and its exit status is recorded. A command that ends within 0.1 s is shown as exited; that is no failure of drover run.
 
@@ -173,7 +173,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.Var((*restartFlag)(&spec.Restart), "restart", restartUsage+" (default no)")
 	flags.BoolVar(&fresh, "fresh", false, "start although a lost or removed service of this name has files on another host, or restore points")
 	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")
-	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; the service cannot move while it uses it")
+	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; only a plain, idle ring can move live")
 	flags.StringVar(&spec.Dir, "dir", "", "working directory inside the root (default /)")
 	return cmd
 }

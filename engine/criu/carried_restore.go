@@ -43,18 +43,13 @@ func (r *restore) newCarriedFiles() *carriedFiles {
 // aheadWithin limits the work on one forecast, for which the source waits. It is enough for a million connections.
 const aheadWithin = time.Minute
 
-// buildAhead serves the lists that arrive on a socket (carry.Forecasts), until stop is called. socket may be nil.
-func (c *carriedFiles) buildAhead(ctx context.Context, socket *os.File) (stop func()) {
-	if socket == nil {
-		return func() {}
+// buildAhead builds the connections of a forecast.
+func (c *carriedFiles) buildAhead(ctx context.Context, list *os.File) {
+	inTime, cancel := context.WithTimeout(ctx, aheadWithin)
+	defer cancel()
+	if _, err := c.stash(inTime, list, true); err != nil && ctx.Err() == nil {
+		c.engine.log.Warn("connections are not built ahead, so the pause is longer", "error", err)
 	}
-	return carry.ServeForecasts(socket, func(list *os.File) {
-		inTime, cancel := context.WithTimeout(ctx, aheadWithin)
-		defer cancel()
-		if _, err := c.stash(inTime, list, true); err != nil && ctx.Err() == nil {
-			c.engine.log.Warn("connections are not built ahead, so the pause is longer", "error", err)
-		}
-	})
 }
 
 // stash passes a list to the injector, which it starts if necessary. After an error there is no injector.

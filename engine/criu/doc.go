@@ -13,7 +13,7 @@
 //
 // The time of a full dump and restore grows with the memory. drover therefore has CRIU handle only the state of the
 // processes, and transfers the memory itself. It also hides quiet connections ([drover/internal/linux/carry]) and plain
-// threads and forks ([drover/internal/linux/plain]).
+// threads and forks ([drover/internal/linux/plain]). Every dump hides io_uring ([drover/internal/linux/iouring]).
 //
 // CRIU finds a process's pages with PAGEMAP_SCAN. drover runs CRIU under a seccomp filter that redirects this call, and
 // answers that private anonymous mappings are empty. One answer covers the whole process. drover scans the pages

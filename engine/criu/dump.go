@@ -77,6 +77,9 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if d.settings, err = leaseSettings(req.Tree); err != nil {
 		return nil, err
 	}
+	if d.rings, err = d.newHiddenRings(); err != nil {
+		return nil, err
+	}
 	usePages, err := d.start(req)
 	if err != nil {
 		return nil, err
@@ -158,10 +161,56 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 	if req.Lazy {
 		return d.startLazy(req, prepare)
 	}
-	if d.s, err = startFrom(prepare, forked{}, d.engine.path, req.Images, pagesFile(req.Pages)...); err != nil {
-		return nil, d.engine.startFailed(err)
+	if d.rings != nil {
+		if prepare, err = d.intercept(req, prepare); err != nil {
+			return nil, err
+		}
 	}
-	return func(opts *rpc.CriuOpts) { setPages(opts, req.Pages) }, nil
+	if d.s, err = startFrom(prepare, forked{}, d.engine.path, req.Images, pagesFile(req.Pages)...); err != nil {
+		err = d.engine.startFailed(err)
+	}
+	return func(opts *rpc.CriuOpts) { setPages(opts, req.Pages) }, d.serveIntercepted(err)
+}
+
+// intercept decides what is hidden from CRIU, and adds to the steps that prepare the thread that starts it.
+func (d *dump) intercept(req engine.DumpRequest, prepare []func() error) ([]func() error, error) {
+	if d.hidden = d.engine.newHiddenMemory(req); d.hidden == nil {
+		if d.rings != nil {
+			return nil, errs.New(errs.Refused, "dump pid %d: this host cannot hide its io_uring from CRIU: %w", d.tree.Pid, engine.ErrUnsupported)
+		}
+		return prepare, nil
+	}
+	d.interceptDetach(&d.hidden.interceptor)
+	d.hidden.standIns = d.standIns
+	if req.Lazy {
+		d.tasks = d.newHiddenTasks(req)
+		d.files = d.newHiddenFiles(req)
+	}
+	if d.files != nil || d.tasks != nil || d.rings != nil {
+		d.hidden.list = d.list
+	}
+	if d.rings != nil {
+		d.hidden.smaps = d.rings.smaps
+	}
+	prepare = append(prepare, d.hidden.prepare)
+	if d.hidden.ownFilter {
+		prepare = append(prepare, hideFilters)
+	}
+	return prepare, nil
+}
+
+// serveIntercepted begins to answer the CRIU that has just been started. unstarted is the error of that start, and is
+// returned.
+func (d *dump) serveIntercepted(unstarted error) error {
+	switch {
+	case d.hidden == nil:
+		return unstarted
+	case unstarted != nil:
+		return errors.Join(unstarted, d.hidden.Close())
+	}
+	d.hidden.serve(d.s.cmd.Process.Pid)
+	d.s.beside = append(d.s.beside, d.hidden)
+	return nil
 }
 
 // mayDump checks that the tree exists, is not frozen and has enough lease left. CRIU would take ten seconds to notice
@@ -197,6 +246,7 @@ type dump struct {
 	hidden      *hiddenMemory // nil if no memory is hidden from CRIU
 	files       *hiddenFiles  // nil if no descriptors are
 	tasks       *hiddenTasks  // nil if no threads or processes are
+	rings       *hiddenRings  // nil if the tree has no io_uring
 	joined      *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
 	proxies     *proxies      // nil unless the tree has System V segments in its host's IPC namespace
 	accounts    *accounts     // nil if CRIU reads the real smaps

@@ -86,6 +86,9 @@ func (s *dumpSteps) beforeStop(ctx, progressing context.Context) (err error) {
 	if err := d.beforeFreeze(ctx, s.req.BeforeFreeze); err != nil {
 		return err
 	}
+	if err := d.rings.awaitIdle(ctx); err != nil {
+		return err
+	}
 	d.handover.begin()
 	releaseClients := d.stopClients(progressing)
 	defer releaseClients()
@@ -139,6 +142,9 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	}
 	awaitSignalCheck := inBackground(d.checkSignals)
 	if err := s.checkStopped(); err != nil {
+		return err
+	}
+	if err := d.rings.readStopped(); err != nil {
 		return err
 	}
 	if err := s.prepareNamespaces(); err != nil {
@@ -304,6 +310,9 @@ func (s *dumpSteps) addOmittedState(images string) error {
 	}
 	if err := d.tasks.describe(images); err != nil { // they get what their parents' images have by now
 		return errs.WrapAs(errs.Failed, err, "dump pid %d: describe its threads and processes", d.tree.Pid)
+	}
+	if err := d.rings.describe(images); err != nil {
+		return err
 	}
 	return d.files.describe(images)
 }

@@ -76,8 +76,8 @@ const (
 var catalogue = []signature{
 	// unsupported features of a tree
 	sig("io_uring", `anon_inode:\[io_uring\]|send_fds failed \(-22\)`, // only io_uring descriptors cannot be passed on
-		errs.Refused, engine.ErrUnsupported,
-		"it has an io_uring, which CRIU cannot dump", "start it with `drover run NAME -- COMMAND`, without --io-uring, or where io_uring_setup is refused otherwise (sysctl kernel.io_uring_disabled=2, a seccomp filter); programs fall back to epoll"),
+		errs.Refused, engine.ErrMoment,
+		"it has an io_uring that is new, or has no descriptor", untilClosed),
 	sig("userfaultfd", `anon_inode:\[userfaultfd\]`, errs.Refused, engine.ErrUnsupported,
 		"it has a userfaultfd of its own, which CRIU cannot dump", "turn off the feature that makes it (post-copy, some garbage collectors)"),
 	sig("mptcp", `Unsupported proto 262`, errs.Refused, engine.ErrMoment,

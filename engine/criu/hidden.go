@@ -63,6 +63,11 @@ func (e *Engine) newHiddenMemory(req engine.DumpRequest) *hiddenMemory {
 	if req.Options.PidNS {
 		u.onHost = sync.OnceValue(func() map[int]int { return pidsOf(req.Tree.Pid) }) // it is frozen by then
 	}
+	if !req.Lazy { // only its io_uring is hidden
+		u.members = func() []member { return nil }
+		u.answer = func(scanCall) (int, bool) { return 0, false }
+		return u
+	}
 	u.answer = u.scanned
 	if !pagemap.HasScan() {
 		u.read, u.mayRead = u.entriesRead, u.concernsHidden

@@ -34,6 +34,9 @@ type interceptor struct {
 	// list answers a getdents64 of a directory, which it gets as a path. It is called from the same goroutine. If it returns
 	// false, the kernel handles the call. If list is nil, the call is not intercepted.
 	list func(directory string, size int) (entries []byte, ok bool)
+	// smaps returns a file that CRIU gets in place of a process's smaps, or nil. It is called from the same goroutine. If
+	// smaps is nil, openat is not intercepted.
+	smaps func(pid int) (*os.File, error)
 	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
 	detaches func()
 	root     int
@@ -134,6 +137,9 @@ func (s *interceptor) filter() (filter []unix.SockFilter) {
 	if s.list != nil {
 		filter = append(filter, unix.SockFilter{Code: load, K: 0}, unix.SockFilter{Code: equal, K: unix.SYS_GETDENTS64, Jf: 1},
 			unix.SockFilter{Code: end, K: unix.SECCOMP_RET_USER_NOTIF})
+	}
+	if s.smaps != nil {
+		filter = append(filter, openFilter()...)
 	}
 	if s.read != nil {
 		filter = append(filter, readFilter()...)
@@ -262,6 +268,9 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	if n.nr == unix.SYS_GETSOCKOPT {
 		putStandIn(raw, n)
 		return kernels
+	}
+	if n.nr == unix.SYS_OPENAT {
+		return s.respondToOpen(raw, n)
 	}
 	reads := n.nr == unix.SYS_PREAD64
 	if reads && (!s.stopped.Load() || int(n.pid) != s.pid) {

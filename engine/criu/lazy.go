@@ -48,17 +48,8 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	if err := mayLazy(fmt.Sprintf("dump pid %d", d.tree.Pid)); err != nil {
 		return nil, err
 	}
-	if d.hidden = d.engine.newHiddenMemory(req); d.hidden != nil {
-		d.interceptDetach(&d.hidden.interceptor)
-		d.hidden.standIns = d.standIns
-		d.tasks = d.newHiddenTasks(req)
-		if d.files = d.newHiddenFiles(req); d.files != nil || d.tasks != nil {
-			d.hidden.list = d.list
-		}
-		prepare = append(prepare, d.hidden.prepare)
-		if d.hidden.ownFilter {
-			prepare = append(prepare, hideFilters)
-		}
+	if prepare, err = d.intercept(req, prepare); err != nil {
+		return nil, err
 	}
 	usePages = func(*rpc.CriuOpts) {}
 	if d.hidden != nil && !slices.ContainsFunc(proc.Tree(d.tree.Pid, d.tree.Cgroup), hasLocked) {
@@ -68,18 +59,10 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	} else {
 		usePages, err = d.startServed(req, prepare)
 	}
-	if err != nil {
-		if d.hidden != nil {
-			err = errors.Join(err, d.hidden.Close())
-		}
+	if err := d.serveIntercepted(err); err != nil {
 		return nil, err
 	}
-	pid := d.s.cmd.Process.Pid
-	if d.hidden != nil {
-		d.hidden.serve(pid)
-		d.s.beside = append(d.s.beside, d.hidden)
-	}
-	if err := raiseLimit(pid); err != nil {
+	if err := raiseLimit(d.s.cmd.Process.Pid); err != nil {
 		d.engine.log.Debug("cannot raise CRIU's file descriptor limit", "error", err)
 	}
 	return usePages, nil

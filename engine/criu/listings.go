@@ -12,11 +12,17 @@ import (
 func (d *dump) list(directory string, size int) (entries []byte, ok bool) {
 	link, _ := os.Readlink(directory) // the kernel reports a wrong descriptor
 	name, kind, _ := strings.Cut(strings.TrimPrefix(link, "/proc/"), "/")
-	switch pid, err := strconv.Atoi(name); {
-	case err != nil:
-	case kind == "fd":
+	pid, err := strconv.Atoi(name)
+	if err != nil {
+		return nil, false
+	}
+	if entries, ok := d.rings.list(pid, kind, size); ok {
+		return entries, true
+	}
+	switch kind {
+	case "fd":
 		return d.files.list(pid, size)
-	case kind == "task":
+	case "task":
 		return d.tasks.list(pid, size)
 	}
 	return nil, false

@@ -45,7 +45,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	r.freeze, r.leaves = e.resumer.Late(), r.newDeparture()
 	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
 	r.carried = r.newCarriedFiles()
-	r.s.beside = append(r.s.beside, r.carried)
+	r.s.beside = append(r.s.beside, r.carried, &r.rings)
 	defer image.ReturnOriginals(osfile.Path(req.Images, ".")) //nolint:errcheck // the next restore tries again
 	late, err := r.prepare(ctx, &req, inherit)
 	if r.stops = final == migration.Stopped; err == nil {
@@ -142,7 +142,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 		}
 	}()
 	given := maps.Clone(logSockets)
-	given[image.BlankKey], given[image.PlaceholderKey] = blank, blank
+	given[image.BlankKey], given[image.PlaceholderKey], given[image.RingKey] = blank, blank, blank
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
 	delete(given, engine.Seat)
@@ -208,6 +208,7 @@ type restore struct {
 	repairs   repairs     // set by ready
 	blank     *os.File    // see image.Blank; ready fills it
 	carried   *carriedFiles
+	rings     ringCopies
 	cloner    *inject.Injector // nil unless tasks are hidden from CRIU
 	forks     []int            // the pids of those that are processes, in the images
 	clones    []calls.Clone
@@ -278,6 +279,9 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 	if err := cmp.Or(r.ready(req), compared()); err != nil {
 		return nil, err
 	}
+	if err := r.rings.complete(ctx, osfile.Path(r.s.images, ".")); err != nil {
+		return nil, err
+	}
 	semaphores, err := r.engine.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
 	if err != nil {
 		return nil, err
@@ -294,14 +298,23 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 	return slices.Concat(semaphores, passed, outside, queues), err
 }
 
-// awaitImages waits until the images are complete. Meanwhile it builds the connections that they are likely to have.
+// awaitImages waits until the images are complete. Meanwhile it builds the connections and rings that they are likely to have.
 func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (err error) {
 	if req.AtReady != nil {
 		osfile.GrowTable(r.blank, 2048) // for a userfaultfd of each process
-		defer r.carried.buildAhead(ctx, req.Inherit[carry.ForecastsKey])()
+		defer carry.ServeForecasts(req.Inherit[carry.ForecastsKey], func(of carry.Topic, list *os.File) { r.buildAhead(ctx, of, list) })()
 		req.Lazy, err = req.AtReady(ctx)
 	}
 	return err
+}
+
+// buildAhead builds what a forecast lists.
+func (r *restore) buildAhead(ctx context.Context, of carry.Topic, list *os.File) {
+	if of == carry.Connections {
+		r.carried.buildAhead(ctx, list)
+	} else if err := r.rings.windAhead(ctx, list); err != nil && ctx.Err() == nil {
+		r.engine.log.Warn("an io_uring is not built ahead, so the pause is longer", "error", err)
+	}
 }
 
 // ready checks the images.
@@ -387,6 +400,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
 				unfinished = r.clone(ctx)
+			}
+			if unfinished == nil {
+				unfinished = r.rings.install(ctx, r.engine, r.pid)
 			}
 			if unfinished == nil {
 				unfinished = unconfined(r.confiner.apply(ctx, r.pid))

@@ -7,6 +7,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/iouring"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
@@ -23,7 +24,8 @@ const (
 	jobSignals = 1<<(unix.SIGSTOP-1) | 1<<(unix.SIGCONT-1)
 )
 
-// noSignalInterferes returns an engine.ErrMoment if one of faultSignals or jobSignals is pending in the stopped tree.
+// noSignalInterferes returns an engine.ErrMoment if one of faultSignals or jobSignals is pending in the stopped tree,
+// or if CRIU has stopped a thread that runs no code.
 // Call it before CRIU runs code in any thread.
 func (d *dump) noSignalInterferes() error {
 	type thread struct{ pid, tid int }
@@ -40,7 +42,11 @@ func (d *dump) noSignalInterferes() error {
 		}
 	}
 	return parallel.Each(all, func(t thread) error {
-		signals := interferingSignals(proc.ThreadStatus(t.pid, t.tid))
+		status := proc.ThreadStatus(t.pid, t.tid)
+		if iouring.IsWorker(t.pid, t.tid, status) {
+			return d.checkWorker(t.pid)
+		}
+		signals := interferingSignals(status)
 		if signals == 0 {
 			return nil
 		}

@@ -67,6 +67,8 @@ func (d *dump) whyNoHiding(tasks int) string {
 		return fewPlainTasks
 	case d.hidden == nil || d.engine.resumer == nil:
 		return "drover cannot answer CRIU's calls in this dump"
+	case d.rings != nil:
+		return "the service has an io_uring"
 	case d.hidden.late != nil: // the interceptor comes after CRIU has listed the tasks
 		return "the service has seccomp filters"
 	case failed && time.Since(at.(time.Time)) < retryHidingAfter:

@@ -12,6 +12,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/image"
+	"drover/internal/linux/iouring"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
@@ -32,10 +33,13 @@ func stoppedThreads(pids []int) (all []stoppedThread) {
 	}
 	all, _ = parallel.Map(all, func(t stoppedThread) (stoppedThread, error) {
 		status := proc.ThreadStatus(t.pid, t.tid)
+		if iouring.IsWorker(t.pid, t.tid, status) {
+			return stoppedThread{}, nil
+		}
 		t.innerPid, t.innerTid = status.Last("NStgid"), status.Last("NSpid")
 		return t, nil
 	})
-	return all
+	return slices.DeleteFunc(all, func(t stoppedThread) bool { return t.tid == 0 })
 }
 
 // waitsImage records the system calls in which a dumped tree's threads were waiting. CRIU and releases before 0.4.0

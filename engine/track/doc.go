@@ -26,7 +26,7 @@
 // Besides written pages, the freeze treats these as changed:
 //
 //   - shared and file-backed memory, mappings not yet tracked, and pages that could not be read;
-//   - all memory of a process that has a file open with O_DIRECT or on FUSE, an io_uring or pinned pages (VmPin);
+//   - all memory of a process that has a file open with O_DIRECT or on FUSE, an io_uring that is not plain or pinned pages (VmPin);
 //   - pages found by the last round. A device, FUSE or process_vm_writev may have pinned one before it was protected.
 //     Only the freeze guarantees that no call of the tree is in progress.
 //

@@ -13,6 +13,7 @@ import (
 
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
+	"drover/internal/linux/iouring"
 	"drover/internal/linux/proc"
 )
 
@@ -105,7 +106,7 @@ func checkUnpinned(pid int) error {
 	fuse := sync.OnceValue(func() []int { return fuseMounts(pid) })
 	for d := range fdtable.NotConnections(pid) {
 		to := d.Target()
-		if to == "anon_inode:[io_uring]" { // VmPin can omit the buffers of a process with CAP_IPC_LOCK
+		if to == iouring.Name && iouring.MayPin(pid) { // VmPin can omit the buffers of a process with CAP_IPC_LOCK
 			return errPinned
 		}
 		if !strings.HasPrefix(to, "/") {

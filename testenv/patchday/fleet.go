@@ -29,7 +29,7 @@ const StartedFile = "/var/log/started-by-packages"
 type Fleet struct {
 	Hosts []*host.Host // all get the units
 	Site  *host.Host   // nginx, the application shop, redis and PostgreSQL
-	Ring  *host.Host   // ring, which needs an io_uring
+	Ring  *host.Host   // ring, whose io_uring cannot move
 	Box   *host.Host   // tally, a redis in a container of podman; may be nil
 }
 

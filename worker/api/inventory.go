@@ -2,6 +2,8 @@ package api
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 	"time"
 
 	"drover/engine"
@@ -29,7 +31,7 @@ type Inventory struct {
 	RSS        int64           `json:"rss"`           // workload.Memory.Apart
 	Dirty      int64           `json:"dirty"`         // bytes carried in volumes
 	Options    engine.Options  `json:"options"`
-	Findings   []Finding       `json:"findings"` // the source's own: io_uring, userfaultfd, terminals, …
+	Findings   []Finding       `json:"findings"` // the source's own: userfaultfd, terminals, …
 	Truncated  bool            `json:"truncated,omitempty"`
 	// StoppedPids lists the processes that a signal had stopped before the operation began, by their pids in the tree's
 	// own pid namespace.
@@ -164,6 +166,14 @@ const (
 	ExecSealed      = "exec-sealed"       // a memfd with F_SEAL_EXEC
 	WriteExecDenied = "write-exec-denied" // prctl's PR_SET_MDWE
 )
+
+// Ring begins the entry of Inventory.Needs for an io_uring. The rest describes the source's, as an iouring.Kernel.
+const Ring = "io_uring "
+
+// HasRing reports whether the tree has an io_uring.
+func (i Inventory) HasRing() bool {
+	return slices.ContainsFunc(i.Needs, func(need string) bool { return strings.HasPrefix(need, Ring) })
+}
 
 // CPU describes a host's CPU.
 type CPU struct {

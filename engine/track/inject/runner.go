@@ -107,7 +107,7 @@ func (r *runner) Run(calls []carry.Call, data []byte) error {
 	at := r.memory + carry.MostData
 	end := []carry.Call{{Number: unix.SYS_WRITE, Args: [4]uint64{uint64(r.theirs), r.memory, 1}}, {Number: unix.SYS_PPOLL}}
 	registers := r.t.saved
-	registers.enter(r.code, 0, []uint64{at})
+	registers.enter(r.code, 0, []uint64{at, 0, 0, 0, 0, 0}) // the loop leaves the fifth and sixth arguments alone
 	err := errors.Join(r.copy(unix.ProcessVMWritev, r.memory, data), r.copy(unix.ProcessVMWritev, at, callBytes(calls)),
 		r.copy(unix.ProcessVMWritev, at+uint64(len(calls)*callSize), callBytes(end)), registers.write(r.t.tid))
 	if err == nil {

@@ -110,6 +110,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		fd, err = inFile(cloneAll(r.Pid, pidfd))
 	case r.Disarm:
 		err = disarm(r.Pid, pidfd)
+	case r.Rings:
+		err = installRings(r.Pid, pidfd)
 	case r.HideBacklog:
 		err = startHidingBacklog(r.Pid, pidfd)
 	case r.Install:

@@ -78,6 +78,11 @@ func (d *decision) continueFailed() {
 		d.continueEpoll()
 	case unix.SYS_SEMOP:
 		d.result = RestartNoHandler
+	case unix.SYS_IO_URING_ENTER: // it fails only if it has submitted nothing
+		const hasTimeout = 1 << 3 // IORING_ENTER_EXT_ARG
+		if d.args[3]&hasTimeout == 0 || d.t.Once {
+			d.result = RestartNoHandler
+		}
 	case unix.SYS_RT_SIGTIMEDWAIT:
 		d.restart(Timeout{Address: d.args[2]})
 	case unix.SYS_EPOLL_PWAIT2, unix.SYS_SEMTIMEDOP:

@@ -58,7 +58,7 @@ func (d *decision) unwind() {
 		d.result = restartNoIntr
 	case unix.SYS_PAUSE, unix.SYS_RT_SIGSUSPEND, unix.SYS_SELECT, unix.SYS_PSELECT6, unix.SYS_PPOLL, unix.SYS_POLL, unix.SYS_MSGRCV, unix.SYS_MSGSND,
 		unix.SYS_CLOCK_NANOSLEEP, unix.SYS_IO_PGETEVENTS, unix.SYS_IO_GETEVENTS, unix.SYS_EPOLL_WAIT, unix.SYS_EPOLL_PWAIT, unix.SYS_EPOLL_PWAIT2,
-		unix.SYS_SEMOP, unix.SYS_SEMTIMEDOP, unix.SYS_RT_SIGTIMEDWAIT:
+		unix.SYS_SEMOP, unix.SYS_SEMTIMEDOP, unix.SYS_RT_SIGTIMEDWAIT, unix.SYS_IO_URING_ENTER:
 		d.result = RestartNoHandler
 	case unix.SYS_FUTEX:
 		switch {

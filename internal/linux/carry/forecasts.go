@@ -17,6 +17,15 @@ import (
 // waits for its images. Each message has a file with one list. One byte answers when its copies are built.
 const ForecastsKey = "forecasts"
 
+// Topic says what a forecast lists. It is the byte of its message.
+type Topic byte
+
+// The topics.
+const (
+	Connections Topic = iota // an encoded image.Carried
+	Rings                    // a list of iouring.Ring, in JSON
+)
+
 // Forecasts is the sending end of such a socket.
 type Forecasts struct{ conn *net.UnixConn }
 
@@ -37,8 +46,8 @@ func NewForecasts() (f Forecasts, theirs *os.File, err error) {
 // Close implements io.Closer.
 func (f Forecasts) Close() error { return f.conn.Close() }
 
-// Send passes an encoded image.Carried on, and waits for the answer. If ctx ends first, the Forecasts are unusable.
-func (f Forecasts) Send(ctx context.Context, list []byte) error {
+// Send passes a list on, and waits for the answer. If ctx ends first, the Forecasts are unusable.
+func (f Forecasts) Send(ctx context.Context, of Topic, list []byte) error {
 	defer context.AfterFunc(ctx, func() { _ = f.conn.SetDeadline(time.Unix(1, 0)) })() // it may be closed
 	file, err := osfile.InMemory(ForecastsKey)
 	if err != nil {
@@ -48,7 +57,7 @@ func (f Forecasts) Send(ctx context.Context, list []byte) error {
 	if _, err := file.Write(list); err != nil {
 		return err
 	}
-	if err := fdpass.SendFiles(f.conn, []byte{0}, file); err != nil {
+	if err := fdpass.SendFiles(f.conn, []byte{byte(of)}, file); err != nil {
 		return err
 	}
 	_, err = fdpass.Read(f.conn, make([]byte, 1))
@@ -56,7 +65,11 @@ func (f Forecasts) Send(ctx context.Context, list []byte) error {
 }
 
 // ServeForecasts calls build for each list that arrives on a socket. stop ends that, and waits for a call that has begun.
-func ServeForecasts(socket *os.File, build func(list *os.File)) (stop func()) {
+// socket may be nil.
+func ServeForecasts(socket *os.File, build func(of Topic, list *os.File)) (stop func()) {
+	if socket == nil {
+		return func() {}
+	}
 	conn, err := net.FileConn(socket)
 	c, isUnix := conn.(*net.UnixConn)
 	if err != nil || !isUnix {
@@ -66,12 +79,13 @@ func ServeForecasts(socket *os.File, build func(list *os.File)) (stop func()) {
 	go func() {
 		defer close(over)
 		for {
-			p, err := fdpass.Receive(c, make([]byte, 1), 1)
+			topic := make([]byte, 1)
+			p, err := fdpass.Receive(c, topic, 1)
 			if err != nil || len(p.FDs) == 0 {
 				return
 			}
 			files := p.Files()
-			build(files[0])
+			build(Topic(topic[0]), files[0])
 			osfile.CloseAll(files)
 			_, _ = c.Write([]byte{0}) // the sender may have gone
 		}

@@ -102,6 +102,15 @@ func (s *Stash) CheckNetwork(pid int) error {
 	return nil
 }
 
+// Give gives a process a descriptor under a number, and closes it here.
+func Give(p Process, fd, number int) error {
+	in := installation{process: p, size: 1}
+	if err := in.give(fd, number, 0); err != nil {
+		return err
+	}
+	return in.run(nil, nil)
+}
+
 // mostRights is how many descriptors one message can pass (SCM_MAX_FD).
 const mostRights = 253
 
@@ -197,14 +206,14 @@ func closeCalls(fds []int32) (calls []Call) {
 func (in *installation) run(more []Call, data []byte) error {
 	calls := slices.Concat(in.due, more)
 	in.due = nil
-	return runAll(in.process, calls, data)
+	return RunAll(in.process, calls, data)
 }
 
 // errCall marks the failure of a call that the process has made, and begins its text.
 var errCall = errors.New("system call")
 
-// runAll makes calls, none of which may fail.
-func runAll(p Process, calls []Call, data []byte) error {
+// RunAll makes calls, none of which may fail.
+func RunAll(p Process, calls []Call, data []byte) error {
 	results := slices.Clone(calls)
 	if err := p.Run(results, data); err != nil {
 		return err
@@ -240,7 +249,7 @@ func control(p Process, epoll int, op uint64, watches []image.Watch) error {
 			}
 			events = binary.LittleEndian.AppendUint64(events, w.Data)
 		}
-		if err := runAll(p, calls, events); err != nil {
+		if err := RunAll(p, calls, events); err != nil {
 			return err
 		}
 	}

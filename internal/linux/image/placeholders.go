@@ -30,6 +30,12 @@ type Hidden struct {
 // It fails unless CRIU has dumped exactly the descriptors that it was shown. CRIU takes an error while it lists them for the
 // end of the list (collect_fds in criu/cr-dump.c).
 func AddPlaceholders(dir string, all []Hidden) error {
+	_, err := addPlaceholders(dir, PlaceholderKey, all)
+	return err
+}
+
+// addPlaceholders returns the id of each process's open file, which CRIU inherits by a key.
+func addPlaceholders(dir, key string, all []Hidden) (map[int]uint64, error) {
 	var id uint64
 	var f fields
 	err := eachRecord(dir, filesImage, magicFiles, func(b []byte) error {
@@ -38,20 +44,20 @@ func AddPlaceholders(dir string, all []Hidden) error {
 		return nil
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var files [][]byte
 	ids := map[int]uint64{}
 	for _, h := range all {
 		id++
 		ids[h.Pid] = id
-		file := withText(withText(withNumbers(nil, 1, id, 2, 0, 3, 0), 5, string(noOwner)), 6, "/"+PlaceholderKey)
+		file := withText(withText(withNumbers(nil, 1, id, 2, 0, 3, 0), 5, string(noOwner)), 6, "/"+key)
 		files = append(files, withText(withNumbers(nil, 1, typeRegular, 2, id), fieldRegular, string(file)))
 	}
 	if err := parallel.Each(all, func(h Hidden) error { return h.addTo(dir, ids[h.Pid]) }); err != nil {
-		return err
+		return nil, err
 	}
-	return appendRecords(dir, filesImage, magicFiles, files)
+	return ids, appendRecords(dir, filesImage, magicFiles, files)
 }
 
 // addTo adds descriptors of the file id to the process's table. It keeps the order, in which CRIU reads them fastest.

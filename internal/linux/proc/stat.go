@@ -23,6 +23,7 @@ type Process struct {
 	Birth                uint64 // start time in clock ticks since boot; detects pid reuse
 	Stack                uint64 // the address at which its stack began; a fork has its parent's until it executes a program
 	Kernel               bool   // a kernel thread
+	IOWorker             bool   // a thread that the kernel has added to a process, for an io_uring
 
 	CPU time.Duration // used in user and kernel mode
 }
@@ -76,12 +77,13 @@ func ParseStat(line string) (p Process, ok bool) {
 		n, _ := strconv.ParseInt(f[field-3], 10, 64)
 		return n
 	}
-	const kernelThread = 0x00200000 // PF_KTHREAD in linux/sched.h
+	const kernelThread, ioWorker = 0x00200000, 0x10 // PF_KTHREAD and PF_IO_WORKER in linux/sched.h
 	p = Process{
 		Comm: line[open+1 : end], State: f[0], Parent: int(number(4)), Session: int(number(6)), TTY: int(number(7)),
 		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
 	}
 	p.Group, p.Stack = int(number(5)), uint64(number(28))
+	p.IOWorker = number(9)&ioWorker != 0
 	p.CPU = time.Duration(number(14)+number(15)) * tick
 	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
 	var err error

@@ -48,7 +48,7 @@ type Struct struct {
 }
 
 // All returns every list.
-func All() []Struct { return slices.Concat(ofProcesses, ofSockets) }
+func All() []Struct { return slices.Concat(ofProcesses, ofSockets, ofRings) }
 
 // Unclassed returns the fields of a kernel that no list has, each as STRUCT.FIELD. The kernel may lack a struct.
 func Unclassed(kernel *btf.Spec) ([]string, error) {

@@ -36,9 +36,9 @@ systemctl daemon-reload`
 	// addedTables lists a host's nftables tables, without the one that Debian's nftables.service loads.
 	addedTables = "nft list tables | sed '/^table inet filter$/d'"
 
-	// ring has an io_uring, and adds a line to a file at each start.
+	// ring has an io_uring that cannot move (IORING_SETUP_SINGLE_ISSUER), and adds a line to a file at each start.
 	ring = `use IO::Socket; -e "/etc/no-ring" and die "no ring here\n";
-my $p = "\0" x 120; syscall(425, 4, $p) >= 0 or die "io_uring: $!";
+my $p = "\0" x 9 . "\x10" . "\0" x 110; syscall(425, 4, $p) >= 0 or die "io_uring: $!";
 open my $f, ">>", "/data/starts" or die; print $f "start\n"; close $f;
 my $s = IO::Socket::INET->new(LocalPort => 7000, Listen => 5, ReuseAddr => 1) or die; close $_ while $_ = $s->accept`
 )
@@ -82,7 +82,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	})
 	skipsStart(t, s.Alpha, "shop")
 
-	// An io_uring moves only cold, and a drain does that only if the workload says so.
+	// Such an io_uring moves only cold, and a drain does that only if the workload says so.
 	s.Do(t, "run", "ring", "--host", "alpha", "--io-uring", "--address", "10.77.0.63/24", "--volume", "/srv/ring:/data", "--", "perl", "-e", ring)
 	fixture.Dial(t, s.Client, "10.77.0.63:7000")
 	s.Refuses(t, errs.Refused, []string{"io_uring"}, "migrate", "ring", "--to", "beta")

@@ -16,13 +16,13 @@ import (
 	"drover/testenv/internal/fixture"
 )
 
-// ordinaryHost installs an application that keeps a connection to its cache, a service with an io_uring, and a job.
+// ordinaryHost installs an application that keeps a connection to its cache, a service whose io_uring cannot move, and a job.
 const ordinaryHost = `cd /etc/systemd/system
 printf '[Service]\nType=notify\nExecStart=redis-server --port 6399 --save "" --supervised systemd\n' > cache.service
 printf '[Unit]\nAfter=cache.service\n[Service]\nExecStart=bash -c "exec sleep infinity 3<>/dev/tcp/127.0.0.1/6399"\n' > app@.service
 printf '[Service]\nExecStart=perl /srv/ring.pl\n' > ring.service
 printf '[Service]\nType=oneshot\nExecStart=sleep infinity\n' > job.service
-echo 'syscall(425, 1, my $params = chr(0) x 120) > 0 or die; sleep' > /srv/ring.pl
+echo 'syscall(425, 1, my $params = chr(0) x 9 . chr(16) . chr(0) x 110) > 0 or die; sleep' > /srv/ring.pl
 systemctl daemon-reload`
 
 // discovered returns a line for each unmanaged service.

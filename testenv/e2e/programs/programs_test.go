@@ -412,12 +412,13 @@ func saysMore(t *testing.T, s *fixture.Cluster, name, figure string, than int) (
 // doctorSaysHowToMend starts programs as people do and asks the doctor, who refuses them; as the doctor
 // says, they move (TestProgramsMove).
 func doctorSaysHowToMend(t *testing.T, s *fixture.Cluster) {
+	const withTiedRing = `dup(syscall(425, 4, my $p = "\0" x 9 . "\x10" . "\0" x 110)); exec @ARGV` // IORING_SETUP_SINGLE_ISSUER
 	for _, c := range []struct {
 		name, address, mend string
 		command             []string
 		why                 string
 	}{
-		{"site", "10.77.0.54", "--io-uring", []string{"node", "-e", nodeServer}, "io_uring"},
+		{"site", "10.77.0.54", "--io-uring", []string{"perl", "-MPOSIX", "-e", withTiedRing, "httpd", "-listen", "10.77.0.54:8080"}, "io_uring"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			s.Do(t, append([]string{"run", c.name, "--host", "alpha", "--io-uring", "--address", c.address + "/24", "--"}, c.command...)...)

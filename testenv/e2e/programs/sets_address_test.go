@@ -22,7 +22,7 @@ const counterUnits = `cat > /srv/counter.py <<'END'
 import ctypes, itertools, os, socket, sys, threading
 name, port = sys.argv[1], int(sys.argv[2])
 assert not os.path.exists("/tmp/broken-" + name)
-if os.path.exists("/tmp/ring-" + name): assert ctypes.CDLL(None).syscall(425, 4, ctypes.create_string_buffer(120)) >= 0
+if os.path.exists("/tmp/ring-" + name): assert ctypes.CDLL(None).syscall(425, 4, ctypes.create_string_buffer(bytes(9) + bytes([16]), 120)) >= 0
 count, door = itertools.count(1), socket.create_server(("", port))
 def serve(c):
     with c:

@@ -13,8 +13,8 @@ import (
 	"drover/testenv/internal/fixture"
 )
 
-// openRing is Python that opens an io_uring, which CRIU cannot dump.
-const openRing = "import ctypes; assert ctypes.CDLL(None).syscall(425, 4, ctypes.create_string_buffer(120)) >= 0\n"
+// openRing is Python that opens an io_uring that cannot move (IORING_SETUP_SINGLE_ISSUER).
+const openRing = "import ctypes; assert ctypes.CDLL(None).syscall(425, 4, ctypes.create_string_buffer(bytes(9) + bytes([16]), 120)) >= 0\n"
 
 // awaitSetOn waits until the members run on a host, and their moves are over.
 func awaitSetOn(t *testing.T, s *fixture.Cluster, host string, members ...string) {

@@ -25,10 +25,10 @@ printf '[Timer]\nOnCalendar=2100-01-01\n' >shop.timer
 systemctl daemon-reload
 systemctl start cache shop shop.timer`
 
-// ring starts a unit with an io_uring, which CRIU cannot dump.
+// ring starts a unit with an io_uring that cannot move (IORING_SETUP_SINGLE_ISSUER).
 const ring = `cat >/usr/local/bin/ring <<'END'
 #!/usr/bin/perl
-$| = 1; $params = "\0" x 120; syscall(425, 4, $params) >= 0 or die $!; print "open\n"; sleep
+$| = 1; $params = "\0" x 9 . "\x10" . "\0" x 110; syscall(425, 4, $params) >= 0 or die $!; print "open\n"; sleep
 END
 chmod +x /usr/local/bin/ring
 printf '[Service]\nExecStart=/usr/local/bin/ring\n' >/etc/systemd/system/ring.service

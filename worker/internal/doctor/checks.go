@@ -92,7 +92,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err != nil {
 		return err
 	}
-	if err := services.InspectManager(ctx, tree, w, here, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
+	if err := services.InspectManager(ctx, tree, w, here); err != nil {
 		return errs.Wrap(err, "look for the manager of service %s", w.Name)
 	}
 	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
@@ -148,6 +148,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	f := &base.Findings{Host: dst.machine.Facts.Name}
 	dst.machine.CheckName(f, inv)
 	dst.machine.CheckVersions(f, inv)
+	descriptors.CheckRingsOnTarget(f, inv)
 	dst.machine.CheckCPU(f, inv)
 	memory.CheckFree(f, inv, dst.machine.Facts)
 	dst.volumes.CheckDisks(f, inv)

@@ -57,7 +57,7 @@ func TestAPlainTreeIsGo(t *testing.T) {
 
 func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
 	for _, c := range []struct{ what, check, detail, fix string }{
-		{"io_uring", "descriptors", "io_uring cannot be dumped: process %d", "kernel.io_uring_disabled"},
+		{"io_uring", "descriptors", "process %d (exe) has an io_uring with the setup flags 0x1000", "io_uring_setup:ENOSYS"},
 		{"userfaultfd", "descriptors", "userfaultfd cannot be dumped: process %d", "userfaultfd"},
 		{"md5", "sockets", "TCP MD5 or TCP-AO keys would lose that: process %d", "--mode cold"},
 		{"vsock", "sockets", "AF_VSOCK cannot be dumped: process %d", "close such sockets"},

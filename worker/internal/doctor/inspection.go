@@ -126,6 +126,9 @@ func (in *inspection) gather(ctx context.Context, t engine.Tree) error {
 	if err := in.sockets.Inspect(ctx); err != nil {
 		return err
 	}
+	if err := in.anonymous.InspectRings(); err != nil {
+		return err
+	}
 	in.sockets.FindOtherEnds()
 	in.devices.FindTerminals()
 	in.locks.FindLeases()

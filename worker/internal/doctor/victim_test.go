@@ -73,7 +73,7 @@ func keep[T any](v T, err error) error {
 var deeds = map[string]func() error{
 	"nothing": func() error { return nil },
 	"io_uring": func() error {
-		var params [120]byte
+		params := [120]byte{9: 0x10} // IORING_SETUP_SINGLE_ISSUER
 		fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, 8, uintptr(unsafe.Pointer(&params[0])), 0)
 		return keep(fd, errnoOrNil(errno))
 	},

@@ -1,9 +1,14 @@
 package hooks
 
-import "context"
+import (
+	"context"
 
-// Forecast lists the connections that a tree is likely to have at its freeze, as an encoded image.Carried.
+	"drover/internal/linux/carry"
+)
+
+// Forecast lists the connections or the io_uring instances that a tree is likely to have at its freeze.
 type Forecast struct {
+	Of    carry.Topic
 	List  []byte
 	Built chan<- struct{} // the receiver closes it when their copies are built, or have failed
 }

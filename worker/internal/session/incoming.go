@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
@@ -152,7 +153,9 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 			return in.updated()
 		}), nil
 	case kindConnections:
-		return receiving(in.takeForecast), nil
+		return receiving(func(r io.Reader) error { return in.takeForecast(carry.Connections, r) }), nil
+	case kindRings:
+		return receiving(func(r io.Reader) error { return in.takeForecast(carry.Rings, r) }), nil
 	case kindShared:
 		var pieces []sharedmem.Piece
 		if err := json.Unmarshal(meta, &pieces); err != nil {

@@ -3,6 +3,7 @@ package session
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"io"
 	"net/netip"
 	"slices"
@@ -12,13 +13,14 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
+	"drover/internal/linux/iouring"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/tree"
 )
 
-// forecaster tells the target which quiet connections the running tree has, so that they are built before the freeze. See
-// package carry.
+// forecaster tells the target which quiet connections and io_uring instances the running tree has, so that they are built
+// before the freeze. See the packages carry and iouring.
 type forecaster struct {
 	s    *session
 	tree tree.SourceTree
@@ -40,19 +42,39 @@ func (f *forecaster) enabled() bool { return f.out.Features()&takesConnections !
 // send sends a forecast if one is due, and waits until the target has built it.
 func (f *forecaster) send(ctx context.Context) error {
 	begun := time.Now()
-	if !f.enabled() || begun.Before(f.due) {
+	if begun.Before(f.due) {
 		return nil
 	}
 	defer func() { f.due = time.Now().Add(max(forecastEvery, 4*time.Since(begun))) }()
+	if err := f.sendRings(ctx); err != nil || !f.enabled() {
+		return errs.Wrap(err, "list the io_uring instances")
+	}
 	list, ok := f.read()
 	if !ok {
 		return nil
 	}
-	if err := f.out.File(kindConnections, nil, -1, bytes.NewReader(list.Encode())); err != nil {
-		return errs.Wrap(err, "list the connections")
+	return errs.Wrap(f.sendList(ctx, kindConnections, list.Encode()), "list the connections")
+}
+
+func (f *forecaster) sendList(ctx context.Context, kind string, list []byte) error {
+	if err := f.out.File(kind, nil, -1, bytes.NewReader(list)); err != nil {
+		return err
 	}
 	_, err := f.out.EndRound(ctx)
-	return errs.Wrap(err, "list the connections")
+	return err
+}
+
+func (f *forecaster) sendRings(ctx context.Context) error {
+	t := f.tree.Tree()
+	rings, _ := iouring.Read(iouring.Holders(proc.Tree(t.Pid, t.Cgroup))) // the dump reports an obstacle
+	if len(rings) == 0 {
+		return nil
+	}
+	list, err := json.Marshal(rings)
+	if err != nil {
+		return err
+	}
+	return f.sendList(ctx, kindRings, list)
 }
 
 // read returns the connections to build ahead, and false if all are left to CRIU.
@@ -97,7 +119,7 @@ const mostForecast = 256 << 20
 
 // takeForecast reads a forecast on the target, and waits until the restore has built it. The source then freezes the tree no
 // sooner. It drops the forecast if the restore is not ready for one.
-func (in *incoming) takeForecast(r io.Reader) error {
+func (in *incoming) takeForecast(of carry.Topic, r io.Reader) error {
 	list, err := io.ReadAll(io.LimitReader(r, mostForecast))
 	if err != nil {
 		return err
@@ -105,7 +127,7 @@ func (in *incoming) takeForecast(r io.Reader) error {
 	const readyWithin = 2 * time.Second
 	built := make(chan struct{})
 	select {
-	case in.forecasts <- hooks.Forecast{List: list, Built: built}:
+	case in.forecasts <- hooks.Forecast{Of: of, List: list, Built: built}:
 	case <-time.After(readyWithin):
 		return nil
 	case <-in.ctx.Done():

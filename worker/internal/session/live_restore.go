@@ -110,9 +110,7 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		return err
 	}
 	defer closePidfd()
-	if r.in.features&takesConnections != 0 {
-		ctx = hooks.WithForecasts(ctx, r.in.forecasts)
-	}
+	ctx = hooks.WithForecasts(ctx, r.in.forecasts)
 	options := r.t.reservation.Process().Options()
 	options.CarryTasks = !r.t.host.cfg.CRIUTasks
 	r.hold, err = r.t.reservation.Process().Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{

@@ -30,6 +30,7 @@ const (
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
 
 	kindConnections = "connections" // a forecast: an image.Carried of the running tree
+	kindRings       = "rings"       // a forecast: the running tree's []iouring.Ring
 )
 
 // Feature bits that depend on the move. The others are commonFeatures.

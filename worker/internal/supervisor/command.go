@@ -11,13 +11,3 @@ func commandLineOf(service map[string]any) string {
 	words, _ := all[0][1].([]string)
 	return strings.Join(words, " ")
 }
-
-// variablesOf returns the names that a service's Environment= sets.
-func variablesOf(service map[string]any) (names []string) {
-	all, _ := service["Environment"].([]string)
-	for _, setting := range all {
-		name, _, _ := strings.Cut(setting, "=")
-		names = append(names, name)
-	}
-	return names
-}

@@ -59,9 +59,8 @@ type Watch struct {
 	Dirs []string
 	// PidFile is the service's PIDFile=.
 	PidFile string
-	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
-	Command   string
-	Variables []string
+	// Command is the service's ExecStart=.
+	Command string
 	// Parent names a living process that started the tree and may restart it, or is "".
 	Parent    string
 	ParentPid int
@@ -173,6 +172,6 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	bound, err := dependents(ctx, c, u.name, "BoundBy")
 	return Watch{
 		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
-		Command: u.command, Variables: u.env, PidFile: u.pidFile, Bound: bound,
+		Command: u.command, PidFile: u.pidFile, Bound: bound,
 	}, err
 }

@@ -282,7 +282,6 @@ type unit struct {
 	hardening   []string // settings that confine it
 	dirs        []string // directories that systemd makes for it
 	command     string   // ExecStart=
-	env         []string // names that Environment= sets
 	envFiles    []string // environment files that it cannot start without
 	variables   []string // all of EnvironmentFile=, including optional files
 	source      string   // the file that it was generated from
@@ -329,7 +328,7 @@ func inspectUnit(ctx context.Context, c *dbus.Conn, name string) (u unit, err er
 	u.group, _ = service["ControlGroup"].(string)
 	u.slice, _ = service["Slice"].(string)
 	u.sandbox = sandboxOf(service)
-	u.dirs, u.command, u.env = dirsOf(service), commandLineOf(service), variablesOf(service)
+	u.dirs, u.command = dirsOf(service), commandLineOf(service)
 	u.pidFile, _ = service["PIDFile"].(string)
 	u.restart, _ = service["Restart"].(string)
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {

@@ -9,7 +9,7 @@ $db->query("insert into visits values ()");
 $db->query("do sleep(0.05)");
 echo $db->query("select count(*) from visits")->fetch_row()[0];
 END
-printf '[mysqld]\ninnodb_use_native_aio=0\n' >/etc/mysql/conf.d/movable.cnf # as the doctor asks: io_uring cannot be dumped
+
 systemctl -q enable --now mariadb "$(basename /usr/lib/systemd/system/php*-fpm.service)" apache2
 systemctl reload apache2
 mariadb -e "create database blog; create user blog@localhost identified by 'secret'; grant all on blog.* to blog@localhost;

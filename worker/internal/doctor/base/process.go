@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/iouring"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/worker/internal/host/mounts"
@@ -33,6 +34,7 @@ type Process struct {
 	Bounds               uint64 // the bounding set
 	Kernel               bool   // it is a kernel thread
 	ShadowStack          bool   // one of its threads uses an x86 shadow stack
+	HasIOWorkers         bool   // the kernel has added threads for an io_uring
 	Blocked, Trapped     []int  // threads in state D, and with a pending SIGTRAP, as this host sees them
 }
 
@@ -89,6 +91,10 @@ func (p *Process) Complete() error {
 		status := proc.ThreadStatus(p.Pid, tid)
 		if status == "" {
 			continue // a thread that ended
+		}
+		if iouring.IsWorker(p.Pid, tid, status) { // it does not move
+			p.HasIOWorkers = true
+			continue
 		}
 		p.TIDs = append(p.TIDs, status.Last("NSpid"))
 		p.ShadowStack = p.ShadowStack || hasShadowStack(status)

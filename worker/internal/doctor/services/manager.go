@@ -16,9 +16,8 @@ import (
 )
 
 // InspectManager finds the service manager that would restart the tree on the source after it has moved, and checks
-// that drover can prevent that. undumpable lists the tree's anonymous inodes and sockets that CRIU cannot dump, since a
-// setting in the unit may avoid them. here lists this host's workloads.
-func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, undumpable []base.Owner) error {
+// that drover can prevent that. here lists this host's workloads.
+func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) error {
 	if !w.Spec.Traits().MayBeService {
 		return nil
 	}
@@ -33,7 +32,7 @@ func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, her
 	f := &tree.Findings
 	checkManager(f, watch, err)
 	checkFollowers(f, watch, here)
-	checkRemedies(f, remedies(tree, undumpable, watch), watch.Service)
+	checkRemedies(f, remedies(tree, watch), watch.Service)
 	if len(watch.Hardening) == 0 {
 		return nil
 	}

@@ -13,23 +13,14 @@ import (
 
 // remedy is an obstacle to moving a service, with the unit lines that remove it.
 type remedy struct {
-	what   string
-	lines  []string
-	byHand string // a manual step, if lines are not enough
+	what  string
+	lines []string
 }
 
 // remedies returns all that a service's unit has to set, so that one restart is enough.
-func remedies(tree *base.Tree, undumpable []base.Owner, w supervisor.Watch) (all []remedy) {
-	has := func(what string) bool {
-		return slices.ContainsFunc(undumpable, func(o base.Owner) bool { return o.What == what })
-	}
+func remedies(tree *base.Tree, w supervisor.Watch) (all []remedy) {
 	if tree.Inv.OwnMountNS && !tree.UsesPlaceholder && len(w.Sandbox) > 0 { // CRIU cannot dump mounts that propagate from the host's
 		all = append(all, remedy{what: "a sandbox that no other host can make for it", lines: w.Unseated()})
-	}
-	if has("io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see memory.CheckReservations
-		all = append(all, byVariable(w, "an io_uring", "MYSQLD_OPTS", "--innodb-use-native-aio=0"))
-	} else if has("io_uring") {
-		all = append(all, remedy{what: "an io_uring", lines: []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})
 	}
 	// On arm64, CRIU's code in a process shares its pages with its data (compel/arch/aarch64/scripts/compel-pack.lds.S).
 	if onARM64 := slices.Contains(tree.Inv.CPU.Features, "asimd"); onARM64 && memory.DeniesWriteExec(tree) {
@@ -38,23 +29,15 @@ func remedies(tree *base.Tree, undumpable []base.Owner, w supervisor.Watch) (all
 	return all
 }
 
-// byVariable returns the remedy that sets a variable of the environment. One that the unit sets is not overwritten.
-func byVariable(w supervisor.Watch, what, name, value string) remedy {
-	if slices.Contains(w.Variables, name) {
-		return remedy{what: what, byHand: "add " + value + " to the unit's " + name + "; "}
-	}
-	return remedy{what: what, lines: []string{"Environment=" + name + "=" + value}}
-}
-
 // checkRemedies refuses a service whose unit must change, and gives one command that changes it. The finding goes
 // first, because a refused move prints only the first fix.
 func checkRemedies(f *base.Findings, all []remedy, service supervisor.Service) {
 	if len(all) == 0 || service.Name == "" {
 		return
 	}
-	var whats, byHand, words []string
+	var whats, words []string
 	for _, r := range all {
-		whats, byHand = append(whats, r.what), append(byHand, r.byHand)
+		whats = append(whats, r.what)
 		for _, line := range r.lines {
 			words = append(words, workload.ShellWord(line))
 		}
@@ -62,7 +45,7 @@ func checkRemedies(f *base.Findings, all []remedy, service supervisor.Service) {
 	command := fmt.Sprintf(`mkdir -p %[1]s && printf '%%s\n' '[Service]' %[2]s >> %[1]s/movable.conf && systemctl daemon-reload && systemctl restart %[3]s`,
 		workload.ShellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), workload.ShellWord(service.Name))
 	first := &base.Findings{Host: f.Host}
-	first.Refuse("unit", fmt.Sprintf("on %s: %s`%s`", f.Host, strings.Join(byHand, ""), command),
+	first.Refuse("unit", fmt.Sprintf("on %s: `%s`", f.Host, command),
 		"%s has what cannot move: %s", service, strings.Join(whats, ", "))
 	f.List = append(first.List, f.List...)
 }

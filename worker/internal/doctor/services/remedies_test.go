@@ -18,7 +18,7 @@ func TestOnlyARM64NeedsWritableCode(t *testing.T) {
 		tree := &base.Tree{IsService: true, Procs: make([]base.Process, 1)}
 		tree.Procs[0].Pid = math.MaxInt32 // the kernel cannot tell, so the unit does
 		tree.Inv.CPU.Features, tree.Inv.Engine.Kernel, tree.Inv.DeniesWriteExec = []string{c.feature}, "6.12", c.denies
-		if got := remedies(tree, nil, supervisor.Watch{}); len(got) != c.want {
+		if got := remedies(tree, supervisor.Watch{}); len(got) != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -14,23 +14,20 @@ import (
 )
 
 func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
-	ring := []base.Owner{{What: "io_uring"}}
+	sandbox := supervisor.Watch{Sandbox: []string{"PrivateTmp=no"}}
 	for _, c := range []struct {
-		unit       string
-		undumpable []base.Owner
-		watch      supervisor.Watch
-		want       string // "" if there is no such finding
+		unit  string
+		watch supervisor.Watch
+		want  string // "" if there is no such finding
 	}{
-		{"web", nil, supervisor.Watch{}, ""},
-		{"", ring, supervisor.Watch{}, ""},
-		{"web", ring, supervisor.Watch{Sandbox: []string{"PrivateTmp=no"}}, "PrivateTmp=no 'SystemCallFilter=~io_uring_setup:ENOSYS' >>"},
-		{"mariadb", ring, supervisor.Watch{}, "Environment=MYSQLD_OPTS="},
-		{"mariadb", ring, supervisor.Watch{Variables: []string{"MYSQLD_OPTS"}}, "to the unit's MYSQLD_OPTS"},
-		{"postgresql@17-main", nil, supervisor.Watch{}, ""},
+		{"web", supervisor.Watch{}, ""},
+		{"", sandbox, ""},
+		{"web", sandbox, "'[Service]' PrivateTmp=no >>"},
+		{"postgresql@17-main", supervisor.Watch{}, ""},
 	} {
 		c.watch.Service = supervisor.Systemd(c.unit)
 		f := &base.Findings{}
-		checkRemedies(f, remedies(&base.Tree{Inv: workerapi.Inventory{OwnMountNS: true}}, c.undumpable, c.watch), c.watch.Service)
+		checkRemedies(f, remedies(&base.Tree{Inv: workerapi.Inventory{OwnMountNS: true}}, c.watch), c.watch.Service)
 		if got, ok := find(f.List, "unit", workerapi.NoGo); ok != (c.want != "") || !strings.Contains(got.Mend, c.want) {
 			t.Errorf("%+v: %+v", c.watch, f.List)
 		}

@@ -91,7 +91,7 @@ func (c *connections) passForecasts(req engine.RestoreRequest) error {
 			case <-ctx.Done():
 				return
 			case f := <-c.forecasts:
-				if err := c.pass(ctx, req, f.List); err != nil && ctx.Err() == nil {
+				if err := c.pass(ctx, req, f); err != nil && ctx.Err() == nil {
 					c.host.Log.Info("connections are not built ahead, so the pause is longer", "workload", c.name, "reason", err)
 				}
 				close(f.Built)
@@ -101,15 +101,18 @@ func (c *connections) passForecasts(req engine.RestoreRequest) error {
 	return nil
 }
 
-func (c *connections) pass(ctx context.Context, req engine.RestoreRequest, encoded []byte) error {
-	list, err := image.DecodeCarried(bytes.NewReader(encoded))
+func (c *connections) pass(ctx context.Context, req engine.RestoreRequest, f hooks.Forecast) error {
+	if f.Of != carry.Connections {
+		return c.toEngine.Send(ctx, f.Of, f.List)
+	}
+	list, err := image.DecodeCarried(bytes.NewReader(f.List))
 	if err != nil {
 		return err
 	}
 	if err := c.prime(inheritedNetNS(req.Inherit), list.Connections()); err != nil {
 		return err
 	}
-	return c.toEngine.Send(ctx, encoded)
+	return c.toEngine.Send(ctx, f.Of, f.List)
 }
 
 // prime calls network.Prime once for each pair of addresses.

@@ -89,7 +89,6 @@ END
 cat >/etc/systemd/system/wiki.service <<'END'
 [Service]
 User=ann
-SystemCallFilter=~io_uring_setup:ENOSYS
 ExecStart=/usr/bin/node /home/ann/wiki/wiki.js
 Restart=on-failure
 [Install]

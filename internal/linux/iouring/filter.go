@@ -1,8 +1,3 @@
-// Package iouring disables io_uring for a program and its children. CRIU cannot dump a ring, and programs fall back to
-// other calls if the kernel lacks io_uring. Start with SwitchOff.
-//
-// It uses seccomp because the sysctl kernel.io_uring_disabled would affect the whole host, and some programs treat the
-// sysctl's EPERM as a configuration error.
 package iouring
 
 import (
@@ -25,7 +20,8 @@ func Filter() []unix.SockFilter {
 
 // SwitchOff permanently installs the filter for the calling thread and its future children. It needs CAP_SYS_ADMIN,
 // because the alternative, no_new_privs, would break setuid programs. On a kernel without seccomp filters, io_uring
-// stays on.
+// stays on. The sysctl kernel.io_uring_disabled would affect the whole host, and some programs take its EPERM for a
+// configuration error.
 func SwitchOff() error {
 	filter := Filter()
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}

@@ -1,0 +1,86 @@
+package rings
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+	"drover/testenv/cluster"
+	"drover/testenv/internal/fixture"
+)
+
+const address = "10.77.0.50"
+
+// log is testenv/victims/uring in a cluster.
+type log struct {
+	*fixture.Cluster
+	records int
+}
+
+func newLog(t *testing.T) *log {
+	l := &log{Cluster: fixture.New(t, cluster.Options{Systemd: true})}
+	l.Install(t, "./testenv/victims/uring")
+	l.AddClient(t, "10.77.0.40/24")
+	return l
+}
+
+// grows adds records, and fails unless the program has written all earlier ones.
+func (l *log) grows(t *testing.T) {
+	t.Helper()
+	for range 5 {
+		var number string
+		fixture.Until(t, "it answers", func(ctx context.Context) (err error) {
+			number, err = l.Client.Run(ctx, "nc", "-d", address, "7000")
+			return err
+		})
+		if l.records++; strings.TrimSpace(number) != strconv.Itoa(l.records) {
+			t.Fatalf("record %d has the number %q\n%s", l.records, number, l.Logs(t, "log", 10))
+		}
+	}
+}
+
+func TestAnIdleRingGoesOnAfterMovesACheckpointAndARecovery(t *testing.T) {
+	const earlierRequests = "2000000"
+	l := newLog(t)
+	l.Do(t, "run", "log", "--host", "alpha", "--io-uring", "--address", address+"/24", "--volume", "/srv/log:/data", "--",
+		"uring", "/data/log", "7000", earlierRequests)
+	l.grows(t)
+	fixture.Sh(t, l.Alpha.Host, "grep -q iou-wrk /proc/$(pgrep -x uring)/task/*/comm")
+	for _, to := range []string{"beta", "alpha", "beta"} {
+		t.Logf("to %s with a pause of %s", to, l.Move(t, "log", to).Blackout)
+	}
+	l.grows(t)
+	if flags := fixture.Sh(t, l.Beta.Host, "grep -A40 io_uring /proc/$(pgrep -x uring)/smaps | grep -c 'VmFlags.* sh .* dc '"); flags != "4" {
+		t.Errorf("%s of its 4 mappings have MADV_DONTFORK", flags)
+	}
+
+	l.Do(t, "checkpoint", "log", "--dir", "/srv/running")
+	l.grows(t)
+	l.Do(t, "checkpoint", "log", "--dir", "/srv/dead", "--final-state", "dead")
+	l.Do(t, "restore", "log", "--host", "beta", "--dir", "/srv/dead")
+	l.grows(t)
+
+	l.Do(t, "protect", "log", "--every", "1h")
+	fixture.Check(t, l.Beta.Kill(t.Context()))
+	l.AwaitSilent(t, "beta")
+	l.Do(t, "recover", "log", "--off", "beta", "--reason", "a power cut")
+	l.grows(t)
+}
+
+func TestTheRingOfAHardenedUnitMovesOnlyWithoutWorkerThreads(t *testing.T) {
+	l := newLog(t)
+	fixture.Sh(t, l.Alpha.Host, fmt.Sprintf(`ip addr add %s/24 dev eth0
+printf '%%s\n' '[Service]' 'ExecStart=/usr/local/bin/uring /var/lib/records/log 7000 1000' StateDirectory=records User=www-data \
+	SystemCallFilter=@system-service ProtectSystem=strict >/etc/systemd/system/log.service
+systemctl start log`, address))
+	fixture.AwaitSh(t, l.Alpha.Host, "it listens", "ss -Hltn sport 7000 | grep -q .")
+	l.Do(t, "adopt", "log", "--host", "alpha", "--unit", "log", "--address", address+"/24")
+	l.Do(t, "prepare", "beta")
+	l.Move(t, "log", "beta")
+	l.grows(t)
+	l.Refuses(t, errs.Refused, []string{"io_uring", "worker threads"}, "migrate", "log", "--to", "alpha")
+	l.grows(t)
+}
