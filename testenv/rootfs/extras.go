@@ -56,6 +56,7 @@ var extras = []extra{
 	// These come last, because each leaves apt without a mirror.
 	offering(WebServerOffered, webServerPackages),
 	offering(FileServerOffered, fileServerPackages),
+	offering(Stock, stockPackages),
 	{name: Bare, packages: []string{"apt"}, args: bareArgs()},
 }
 

@@ -14,12 +14,21 @@ const (
 	FileServerOffered = "file-server-offered"
 )
 
+// Stock names the extra of testenv/e2e/stock, whose hosts install one server each from a local folder.
+const Stock = "stock"
+
 var (
 	webServerPackages = []string{
 		"apache2", "libapache2-mod-php", "php-xml", "wordpress", "wordpress-theme-twentytwentyfive", "mariadb-server",
 		"postfix", "dovecot-imapd", "bind9",
 	}
 	fileServerPackages = []string{"samba", "smbclient"}
+	stockPackages      = []string{
+		"apache2", "beanstalkd", "bind9", "caddy", "dnsmasq", "docker-registry", "dovecot-imapd", "etcd-client",
+		"etcd-server", "haproxy", "ldap-utils", "libfcgi-bin", "lighttpd", "mariadb-server", "memcached", "mosquitto", "mosquitto-clients",
+		"nats-server", "ngircd", "php-fpm", "postfix", "prometheus", "python3-pika", "rabbitmq-server", "samba", "slapd", "smbclient",
+		"squid", "unbound", "varnish", "vsftpd",
+	}
 )
 
 // offerScript takes the packages to offer, the folder for them, and indexScript.

@@ -89,6 +89,7 @@ var aloneTests = testList{
 var slowTests = testList{
 	"testenv/e2e/compose": nil,
 	"testenv/e2e/kube":    nil,
+	"testenv/e2e/stock":   nil,
 	"testenv/vm":          nil,
 
 	"testenv/e2e/networks": {"TestAnAdoptedServicePublishesItsPort"},
