@@ -39,7 +39,7 @@ func (src *Anonymous) Note(p *base.Process, path string) {
 	if path == iouring.Name {
 		src.withRings = slices.Compact(append(src.withRings, p.Pid))
 	} else if !slices.Contains(dumpable, name) {
-		src.undumpable = append(src.Undumpable, p.Owns(name))
+		src.undumpable = append(src.undumpable, p.Owns(name))
 	}
 }
 

@@ -58,10 +58,3 @@ mariadb-dump --skip-dump-date wordpress >/var/backups/wordpress.sql
 END
 chmod +x /usr/local/sbin/dump-site
 echo '0 0 29 2 * root /usr/local/sbin/dump-site' >/etc/cron.d/dump-site
-
-# These are the only changes for drover's sake, as its doctor advises them. CRIU cannot dump an io_uring.
-mkdir -p /etc/systemd/system/mariadb.service.d /etc/systemd/system/named.service.d
-printf '[Service]\nEnvironment=MYSQLD_OPTS=--innodb-use-native-aio=0\n' >/etc/systemd/system/mariadb.service.d/movable.conf
-printf '[Service]\nSystemCallFilter=~io_uring_setup:ENOSYS\n' >/etc/systemd/system/named.service.d/movable.conf
-systemctl daemon-reload
-systemctl restart mariadb named
