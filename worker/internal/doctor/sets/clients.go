@@ -34,7 +34,7 @@ func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, ne
 		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
 		case addr.IsLoopback() && !known && (neighbours || spec.Address == ""):
 			local = append(local, at.Port)
-		case addr.IsUnspecified() || !addr.IsValid():
+		case addr.IsUnspecified() || !addr.IsValid() || at.Follows:
 			ofHost = append(ofHost, at.Port)
 		}
 	}
