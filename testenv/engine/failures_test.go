@@ -189,7 +189,7 @@ func startMisfit(t *testing.T, c failureCase) *misfitTree {
 	must(t, os.Mkdir(m.tree.Cgroup, 0o755))
 	ready := filepath.Join("/run", filepath.Base(m.tree.Cgroup))
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = []string{misfitEnv + "=" + c.misfit, countersEnv + "=" + ready}
+	cmd.Env = []string{misfitEnv + "=" + c.misfit, countersEnv + "=" + ready, "GODEBUG=multipathtcp=0"} // its stand-in needs an injector
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if c.start != nil {
 		c.start(t, cmd)
