@@ -17,8 +17,8 @@ import (
 
 // drover binds two kinds of socket itself, after CRIU has restored them without a port:
 //
-//   - One at an address that this host lacks. It gets the corresponding address here (package hostaddr). If there is none,
-//     it keeps its own, and receives nothing, as on a host that has given up that address.
+//   - One of several on a port, at an address that this host lacks. It gets the corresponding address here (package
+//     hostaddr). If there is none, it keeps its own and receives nothing, as on a host that has given that up.
 //   - One in an SO_REUSEPORT group that a program steers. That chooses a socket by the order in which they have joined.
 //     CRIU drops the program, and binds in any order.
 //
@@ -59,14 +59,15 @@ func chooseLate(criu int, images string, sockets []image.Socket) ([]image.Socket
 	}
 	counterparts := hostaddr.Counterparts(there, here)
 	var all []image.Socket
-	ports := map[uint16]bool{}
+	everywhere, ports := portsBeyondOneAddress(sockets), map[uint16]bool{}
 	for _, s := range sockets {
 		if s.Binding == nil {
 			continue
 		}
 		b := s.Binding
-		if _, has := hostaddr.Find(here, b.Local.Addr(), b.Link); !has && len(there) > 0 && needsAddress(s) {
-			old, _ := hostaddr.Find(there, b.Local.Addr(), b.Link)
+		_, isHere := hostaddr.Find(here, b.Local.Addr(), b.Link)
+		old, wasThere := hostaddr.Find(there, b.Local.Addr(), b.Link)
+		if len(there) > 0 && needsAddress(s) && !isHere && (everywhere[b.Local.Port()] || !wasThere) {
 			moveTo(b, counterparts[old])
 			ports[b.Local.Port()] = true
 		}
@@ -78,6 +79,18 @@ func chooseLate(criu int, images string, sockets []image.Socket) ([]image.Socket
 	all = slices.DeleteFunc(all, func(s image.Socket) bool { return !ports[s.Binding.Local.Port()] })
 	slices.SortStableFunc(all, func(a, b image.Socket) int { return a.Binding.Place - b.Binding.Place })
 	return all, image.Unbind(images, all)
+}
+
+// portsBeyondOneAddress returns the ports that a tree has on loopback, at the wildcard or at a link-local address. A program
+// that has a port only at other addresses was told to, and its restore fails where they are missing.
+func portsBeyondOneAddress(sockets []image.Socket) map[uint16]bool {
+	ports := map[uint16]bool{}
+	for _, s := range sockets {
+		if s.Binding != nil && !s.Binding.Local.Addr().IsGlobalUnicast() {
+			ports[s.Binding.Local.Port()] = true
+		}
+	}
+	return ports
 }
 
 func addressesBeside(pid int) (all []hostaddr.Address, err error) {
