@@ -24,7 +24,7 @@ var (
 	}
 	fileServerPackages = []string{"samba", "smbclient"}
 	stockPackages      = []string{
-		"apache2", "beanstalkd", "bind9", "caddy", "dnsmasq", "docker-registry", "dovecot-imapd", "etcd-client",
+		"apache2", "beanstalkd", "bind9", "caddy", "dns-root-data", "dnsmasq", "docker-registry", "dovecot-imapd", "etcd-client",
 		"etcd-server", "haproxy", "ldap-utils", "libfcgi-bin", "lighttpd", "mariadb-server", "memcached", "mosquitto", "mosquitto-clients",
 		"nats-server", "ngircd", "php-fpm", "postfix", "prometheus", "python3-pika", "rabbitmq-server", "samba", "slapd", "smbclient",
 		"squid", "unbound", "varnish", "vsftpd",

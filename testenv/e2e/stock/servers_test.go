@@ -118,7 +118,7 @@ func TestDnsmasq(t *testing.T) {
 }
 
 func TestUnbound(t *testing.T) {
-	server{name: "unbound", unit: "unbound", packages: "unbound"}.lives(t)
+	server{name: "unbound", unit: "unbound", packages: "unbound dns-root-data"}.lives(t)
 }
 
 // Files and logins.
@@ -131,7 +131,7 @@ func TestFTP(t *testing.T) {
 
 func TestSamba(t *testing.T) {
 	const setup = addUser + "; printf 'secret\\nsecret\\n' | smbpasswd -sa carol"
-	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup}.lives(t)
+	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup, beside: "nmbd", resets: true}.lives(t)
 }
 
 func TestSSH(t *testing.T) { server{name: "ssh", unit: "ssh", packages: "openssh-server"}.lives(t) }

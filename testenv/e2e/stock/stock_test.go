@@ -25,6 +25,8 @@ type server struct {
 	packages string // its own, and those of its clients
 	setup    string // a script for what a package leaves to its user
 	forgets  bool   // it keeps its data only in memory
+	beside   string // a unit that shares its files, and is adopted too
+	resets   bool   // it keeps a connection to its host's D-Bus, and makes a new one
 	cold     string // why it cannot move live
 }
 
@@ -42,6 +44,12 @@ func (s server) lives(t *testing.T) {
 	l.install(t)
 	l.store(t)
 	l.operate(t, "adopt", l.name, "--host", "alpha", "--unit", l.unit, "--address", address+"/24")
+	if l.beside != "" {
+		l.operate(t, "adopt", l.beside, "--host", "alpha", "--unit", l.beside, "--address", address+"/24")
+	}
+	if l.resets {
+		l.operate(t, "update", l.name, "--reset-connections")
+	}
 	l.operate(t, "prepare", "beta")
 	for _, to := range []*cluster.Member{l.Beta, l.Alpha} {
 		l.move(t, to)
@@ -98,7 +106,7 @@ func (l *life) recover(t *testing.T) {
 // stack returns the address at which the stack of its main process began. Each start draws another.
 func (l *life) stack(t *testing.T) string {
 	t.Helper()
-	return fixture.Sh(t, l.owner.Host, "ps -o stackp= $(systemctl show -P MainPID "+l.unit+")")
+	return fixture.Sh(t, l.owner.Host, "ps -o stackp= "+strconv.Itoa(l.Workload(t, l.name).Status.Pid))
 }
 
 func (l *life) store(t *testing.T) {
