@@ -51,7 +51,7 @@ func amendImages(t engine.Tree, images string, s survey, o engine.Options) error
 	if err != nil {
 		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
 	}
-	if err := cmp.Or(image.WriteRepairs(images, all), all.ForgetUnlinked(images)); err != nil {
+	if err := cmp.Or(image.WriteRepairs(images, all), all.ForgetUnlinked(images), all.RenameUnix(images, s.renamed)); err != nil {
 		return err
 	}
 	err = image.RepairEntries(images, proc.Path(root, "root"))

@@ -14,12 +14,14 @@ import (
 	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
+	"drover/internal/linux/socktab"
 )
 
 // survey holds the state of a tree's open files that CRIU does not save.
 type survey struct {
 	options    map[uint64][]image.SocketOption // by the socket's inode
 	extras     map[uint64]sockopt.Extras       // likewise
+	renamed    map[uint64]string               // likewise; see socktab.Renamed
 	semaphores map[image.Descriptor]bool
 	failed     map[uint64]error // by the socket's inode; CRIU's own sockets come and go
 	unread     error            // why semaphores is incomplete
@@ -31,7 +33,7 @@ type survey struct {
 // surveyOf reads the survey of a frozen tree while CRIU dumps it.
 func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks) survey {
 	s := survey{
-		options: map[uint64][]image.SocketOption{}, extras: map[uint64]sockopt.Extras{},
+		options: map[uint64][]image.SocketOption{}, extras: map[uint64]sockopt.Extras{}, renamed: map[uint64]string{},
 		semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{},
 	}
 	defaults := defaultsBeside(t.Pid)
@@ -47,7 +49,7 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks
 		}
 		if inode, is := proc.SocketInode(object); is {
 			if _, seen := s.options[inode]; !seen {
-				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) error { return s.noteSocket(inode, fd, defaults) })
+				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) error { return s.noteSocket(t.Pid, inode, fd, defaults) })
 			}
 		}
 		if object == kernelstate.Eventfd {
@@ -61,7 +63,10 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks
 	return s
 }
 
-func (s *survey) noteSocket(inode uint64, fd int, defaults *sockopt.Defaults) (err error) {
+func (s *survey) noteSocket(root int, inode uint64, fd int, defaults *sockopt.Defaults) (err error) {
+	if path := socktab.Renamed(root, fd); path != "" {
+		s.renamed[inode] = path
+	}
 	if s.extras[inode], err = sockopt.ReadExtras(fd); err != nil {
 		return err
 	}

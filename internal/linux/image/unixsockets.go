@@ -1,6 +1,7 @@
 package image
 
 import (
+	"fmt"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -32,6 +33,28 @@ func (r Repairs) ForgetUnlinked(dir string) error {
 	for _, s := range r.Sockets {
 		if s.Unlinked {
 			changes[s.ID] = func(entry []byte) []byte { return without(entry, unixDeleted) }
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return changeFiles(dir, changes)
+}
+
+// RenameUnix gives unix sockets in the images in dir the addresses that paths has for their inodes. CRIU would bind each to
+// the name that it was bound to, where no client looks for it any more.
+func (r Repairs) RenameUnix(dir string, paths map[uint64]string) error {
+	const fieldName, longest = 11, len(unix.RawSockaddrUnix{}.Path) - 1
+	changes := map[uint64]func([]byte) []byte{}
+	for _, s := range r.Sockets {
+		path := paths[s.Inode]
+		if len(path) > longest {
+			return fmt.Errorf("a unix socket was renamed to %q, which is too long to be bound", path)
+		}
+		if path != "" {
+			changes[s.ID] = func(entry []byte) []byte {
+				return withText(without(entry, fieldName, unixDeleted), fieldName, path+"\x00")
+			}
 		}
 	}
 	if len(changes) == 0 {

@@ -43,10 +43,12 @@ func (s server) lives(t *testing.T) {
 	l.owner = l.Alpha
 	l.install(t)
 	l.store(t)
-	l.operate(t, "adopt", l.name, "--host", "alpha", "--unit", l.unit, "--address", address+"/24")
+	adopt := []string{"adopt", l.name, "--host", "alpha", "--unit", l.unit, "--address", address + "/24"}
 	if l.beside != "" {
-		l.operate(t, "adopt", l.beside, "--host", "alpha", "--unit", l.beside, "--address", address+"/24")
+		adopt = append(adopt, "--label", "drover/set="+l.name)
+		l.operate(t, "adopt", l.beside, "--host", "alpha", "--unit", l.beside, "--label", "drover/set="+l.name)
 	}
+	l.operate(t, adopt...)
 	if l.resets {
 		l.operate(t, "update", l.name, "--reset-connections")
 	}

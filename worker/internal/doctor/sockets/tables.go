@@ -1,6 +1,7 @@
 package sockets
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
@@ -79,7 +81,7 @@ func (src *Source) fromTables(ctx context.Context, name string, s heldSocket) (d
 	case strings.HasPrefix(protocol, "UNIX") && s.fd > unix.Stderr: // the output's peer counts also if it has gone
 		own, _ := src.unixTables.find(s.host, inodeOf(name))
 		if done = src.unixTables.err == nil && !own.Datagram; done {
-			src.files.NoteUnixSocket(own.Name)
+			src.files.NoteUnixSocket(presentName(s, own))
 			if own.Peer != 0 {
 				peer, _ := src.unixTables.find(s.host, own.Peer)
 				src.noteLogSocket(ctx, name, s.host, peer.Name)
@@ -91,4 +93,17 @@ func (src *Source) fromTables(ctx context.Context, name string, s heldSocket) (d
 	}
 	now, _ := os.Readlink(link)
 	return now != name // closed meanwhile, and the number may be that of a connection
+}
+
+// presentName returns the name that a restore binds a unix socket to. See socktab.Renamed.
+func presentName(s heldSocket, own socktab.Unix) string {
+	if own.Peer != 0 || !strings.HasPrefix(own.Name, "/") {
+		return own.Name
+	}
+	fd, err := osfile.DuplicateFrom(s.host, s.fd)
+	if err != nil {
+		return own.Name // it was closed
+	}
+	defer unix.Close(fd)
+	return cmp.Or(socktab.Renamed(s.host, fd), own.Name)
 }
