@@ -13,11 +13,12 @@ import (
 // findAgain bounds how long a watch looks for a coordinator that knows a leader, after it lost one.
 const findAgain = time.Minute
 
-// WatchMigration calls f with a migration's state and then with every change, until it has ended. See Watch.
+// WatchMigration calls f with a migration's state and then with every change, until it has ended. See Watch. If a
+// cold move follows a rollback, the last state names it in Repeat.
 func (c *Client) WatchMigration(ctx context.Context, id MigrationID, f func(api.Migration) error) error {
 	return Watch(ctx, c, func(from api.Coordinator, f func(api.Migration) error) error {
 		return from.WatchMigration(ctx, id, f)
-	}, func(m api.Migration) bool { return m.Phase.Final() }, f)
+	}, api.Migration.IsOver, f)
 }
 
 // WatchPlan works like WatchMigration, for a plan.

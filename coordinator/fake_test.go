@@ -172,6 +172,7 @@ type fakeWorker struct {
 	files      map[string]bool            // by workload: its volumes' are on the disk
 	spent      map[string]migration.Epoch // by workload: orders of older epochs are out of date
 	failAt     workerapi.Step             // as a target: the session fails instead of reaching it
+	noRestore  string                     // as a target: the workload whose live restore fails
 	quiet      bool                       // sends no heartbeats
 	protocol   int                        // 0 is protocol.Current
 	copied     string                     // boot id of a copy of the host, which speaks too; "" if there is none

@@ -70,7 +70,7 @@ func (h *fakeWorker) CutOver(_ context.Context, id migration.ID, epoch migration
 
 func (h *fakeWorker) rebuild(s *fakeSession) {
 	fail := func(at workerapi.Step) bool {
-		if h.failAt != at {
+		if h.failAt != at && !s.state.NotLive {
 			return false
 		}
 		s.state.Error, s.state.NeverRan = "restore failed: /usr/bin/redis is missing", true
@@ -84,6 +84,7 @@ func (h *fakeWorker) rebuild(s *fakeSession) {
 		s.state.Digest = "d1"
 		h.step(s, workerapi.StepStaged)
 		h.later(h.restoreFor, s, workerapi.StepStaged, func() {
+			s.state.NotLive = h.noRestore == s.state.Workload && !s.req.Options.IsCold()
 			if !fail(workerapi.StepHeld) {
 				h.step(s, workerapi.StepHeld)
 			}

@@ -27,7 +27,7 @@ ctrl-C offers to abort and waits for the rollback; without a terminal it aborts 
 
 Services that talk over loopback or share an address have to stay on one host. --with makes them a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains, protections and recoveries keep them together. The doctor refuses a move that would part such services, unless you give --alone. A set can move cold. See docs/moves.md.
 
---mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --fallback cold does so if the doctor refuses a live move; in a set, only those members restart that must. See docs/moves.md.
+--mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --fallback cold does so if the doctor refuses a live move, or its dump or restore fails; in a set, only those members restart that must. See docs/moves.md.
 
 --policy sets defaults for other flags:
 

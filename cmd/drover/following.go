@@ -64,6 +64,13 @@ func (f *following) run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			if next := f.last.Repeat.Migration; next != "" {
+				f.Say("the live move was rolled back: %s", render.OneLine(f.last.Reason))
+				f.Say("falling back to a cold move, as %s", next)
+				events, ended = watchMigration(ctx, f.cluster, next)
+				others = otherMembers{}
+				continue
+			}
 			f.awaitAnswer()
 			return f.end(ctx)
 		case <-f.interrupts:
@@ -178,7 +185,11 @@ func outcome(m api.Migration) error {
 		}
 		next = m.Workload + " is on " + m.Source + state + "; drover show " + string(m.ID) + " tells the whole story"
 	}
-	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, cmp.Or(m.Reason, "no reason was recorded")).WithNext("%s", next)
+	why := cmp.Or(m.Reason, "no reason was recorded")
+	if m.Repeat.Refused != "" {
+		why += "; it was not repeated cold: " + m.Repeat.Refused
+	}
+	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, why).WithNext("%s", next)
 }
 
 // lostNote tells the user that a watch has lost its coordinator.

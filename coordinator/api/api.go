@@ -205,7 +205,20 @@ type Migration struct {
 	Pause Pause `json:"pause,omitzero"`
 	// Crash says how the service has died on the target during probation, if it stays there all the same.
 	Crash reason.Reason `json:"crash,omitzero"`
+	// Repeat says what follows the rollback of a live move that may fall back to a cold one. Repeats is the reverse link.
+	Repeat  Repeat       `json:"repeat,omitzero"`
+	Repeats migration.ID `json:"repeats,omitempty"`
 }
+
+// Repeat is the cold move that follows a failed live one. At most one field is set.
+type Repeat struct {
+	Due       bool         `json:"due,omitempty"`       // the leader has yet to admit it, or to find that it would not help
+	Migration migration.ID `json:"migration,omitempty"` // it was admitted
+	Refused   string       `json:"refused,omitempty"`   // why it was not
+}
+
+// IsOver reports whether the migration has ended, and will not change any more.
+func (m Migration) IsOver() bool { return m.Phase.Final() && !m.Repeat.Due }
 
 // DryRun is the state of a dry run. Forecast is set when it has ended.
 type DryRun struct {

@@ -281,7 +281,8 @@ func (v *View) undoAbort() []Action {
 		}
 	}
 	if len(acts) == 0 {
-		acts = append(acts, v.step(record.Step{Events: []migration.Event{migration.EvUndone}}))
+		notLive := v.Source.Session.NotLive || v.Target.Session.NotLive
+		acts = append(acts, v.step(record.Step{Events: []migration.Event{migration.EvUndone}, NotLive: notLive}))
 	}
 	return append(acts, v.waitForHost(open...)...)
 }

@@ -110,13 +110,16 @@ func newDecision(p api.Plan, s State) *decision {
 			if !began(m).Before(began(d.latest[m.Workload])) {
 				d.latest[m.Workload] = m
 			}
-			if m.Phase == migration.RolledBack {
+			if m.Phase == migration.RolledBack && m.Repeat.Migration == "" {
 				d.failures[m.Workload] = append(d.failures[m.Workload], m)
 			}
 		}
-		if !m.Phase.Final() {
+		switch {
+		case !m.Phase.Final():
 			d.count(flight{d.workload(m.Workload), m.Source, m.Target, ours, m})
-		} else {
+		case m.Repeat.Due: // it keeps its turn
+			d.count(flight{d.workload(m.Workload), m.Source, m.Target, ours, nil})
+		default:
 			d.countEnded(m)
 		}
 	}

@@ -155,6 +155,8 @@ func (d *decision) settle() {
 			item.State = movedBack
 		case m.Phase == migration.Done:
 			item.State, item.To = moved, m.Target
+		case m.Repeat.Due: // the next migration, if there is one, is adopted above
+			continue
 		case m.Phase == migration.RolledBack && back:
 			item = d.withState(item, failed, notBack(undone(m)))
 		case m.Phase == migration.RolledBack:

@@ -150,6 +150,9 @@ func undone(m *api.Migration) reason.Reason {
 	if why.Text = m.Reason; why.Text == "" {
 		why.Text = "the migration was rolled back"
 	}
+	if m.Repeat.Refused != "" {
+		why.Text += "; it was not repeated cold: " + m.Repeat.Refused
+	}
 	return why
 }
 

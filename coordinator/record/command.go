@@ -39,6 +39,7 @@ const (
 	TypeStep            Type = "step"
 	TypeBandwidth       Type = "bandwidth"
 	TypeNote            Type = "note"
+	TypeNoRepeat        Type = "no-repeat"
 	TypeResolve         Type = "resolve"
 	TypePlanPut         Type = "plan-put"
 	TypePlanItems       Type = "plan-items"
@@ -142,6 +143,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeStep:            decode[Step],
 	TypeBandwidth:       decode[Bandwidth],
 	TypeHostBandwidth:   decode[HostBandwidth],
+	TypeNoRepeat:        decode[NoRepeat],
 	TypeNote:            decode[Note],
 	TypeResolve:         decode[Resolve],
 	TypePlanPut:         decode[PlanPut],

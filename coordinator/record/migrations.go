@@ -29,6 +29,9 @@ type Admit struct {
 	Found []string `json:"found,omitempty"`
 	// With are the other members of its set, which get the same verdict.
 	With []Admit `json:"with,omitempty"`
+	// Request is Migration.Request. Repeats is the workload's migration whose repeat is due, and which this one follows.
+	Request *api.MigrateRequest `json:"request,omitempty"`
+	Repeats migration.ID        `json:"repeats,omitempty"`
 }
 
 func (Admit) kind() Type        { return TypeAdmit }
@@ -69,6 +72,8 @@ func (a Admit) check(s *State) error {
 		return conflict("%s is at epoch %d, not %d", a.Workload, w.Epoch, a.Epoch)
 	case w.Life != Started:
 		return conflict("%s is %s: only a service that lives can be moved", a.Workload, w.Life)
+	case a.Repeats != "" && !s.Migrations[a.Repeats].Repeat.Due:
+		return conflict("migration %s is not to be repeated", a.Repeats)
 	case target.Cordoned && !s.TakesBack(a.Plan, a.Workload, a.Target):
 		return conflict("host %s is cordoned", a.Target).WithNext("drover uncordon %s", a.Target)
 	}
@@ -80,7 +85,10 @@ func (a Admit) admit(s *State, c meta) {
 	s.Migrations[a.Migration] = Migration{
 		ID: a.Migration, Workload: a.Workload, Source: a.Source, Target: a.Target, SourceBoot: a.SourceBoot, TargetBoot: a.TargetBoot,
 		Epoch: a.Epoch, Phase: migration.Admitted, Options: a.Options, Plan: a.Plan, By: c.by, Deadline: a.Deadline, Findings: a.Findings,
-		Transitions: []api.Transition{c.transition(migration.Admitted, w, "", nil)},
+		Transitions: []api.Transition{c.transition(migration.Admitted, w, "", nil)}, Request: a.Request, Repeats: a.Repeats,
+	}
+	if a.Repeats != "" {
+		s.setRepeat(a.Repeats, api.Repeat{Migration: a.Migration})
 	}
 	w.Migration = a.Migration
 	w.Spec = w.Spec.WithFound(a.Found)
@@ -106,6 +114,8 @@ type Step struct {
 	Pause  api.Pause  `json:"pause,omitzero"`  // released: the longest steps of Blackout
 	// Alone limits a RECLAIM to this member of a set. The other members' migrations then finish independently.
 	Alone bool `json:"alone,omitempty"`
+	// NotLive comes with the end of a rollback, if a host has said workerapi.SessionState.NotLive.
+	NotLive bool `json:"not_live,omitempty"`
 }
 
 func (Step) kind() Type        { return TypeStep }
@@ -133,6 +143,11 @@ func (t Step) apply(s *State, c meta) error {
 	}
 	if slices.Contains(t.Events, migration.EvFreeze) && s.predictsPausesOfSets() {
 		predictOnePause(moves)
+	}
+	if t.mayBeRepeated(moves) {
+		for i := range moves {
+			moves[i].Repeat.Due = true
+		}
 	}
 	for i, m := range moves {
 		s.Migrations[m.ID] = m
@@ -213,7 +228,7 @@ func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Wo
 	case migration.EvReleased:
 		m.Blackout, m.Pause = t.Blackout, t.Pause
 	case migration.EvConfirm, migration.EvUndone:
-		w.Migration = ""
+		w.Migration, m.NotLive = "", t.NotLive
 	}
 	return m, w
 }

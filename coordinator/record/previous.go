@@ -17,6 +17,7 @@ func forPrevious(change Change) Change {
 	case Admit:
 		return previousAdmit(c)
 	case Step:
+		c.NotLive = false
 		c.Answers = previousAnswers(c.Answers)
 		return c
 	case Note:
@@ -52,6 +53,7 @@ func forPrevious(change Change) Change {
 
 func previousAdmit(a Admit) Admit {
 	a.Findings = workerapi.FindingsForPrevious(a.Findings)
+	a.Request, a.Repeats = nil, ""
 	a.With = slices.Clone(a.With)
 	for i, member := range a.With {
 		a.With[i] = previousAdmit(member)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/internal/protocol/protocoltest"
 )
@@ -15,7 +16,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kind := change.kind(); kind != TypeOperationPut && kind != TypeHostDecide { // these are proposed only once the level has risen
+		if kind := change.kind(); kind != TypeOperationPut && kind != TypeHostDecide && kind != TypeNoRepeat { // these are proposed only once the level has risen
 			types = append(types, reflect.TypeOf(change))
 		}
 	}
@@ -24,6 +25,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 			m := *takeOver.Migration
 			m.Crash, m.Findings = reason.Reason{}, nil
 			m.Transitions, m.Resolutions, m.Passed, m.Proven, m.Ballot = nil, nil, nil, nil, nil
+			m.Request, m.NotLive, m.Repeat, m.Repeats = nil, false, api.Repeat{}, ""
 			takeOver.Migration = &m
 			v = takeOver
 		}

@@ -224,6 +224,12 @@ type Migration struct {
 	Copied api.Copied `json:"copied,omitzero"` // until the freeze
 	Pause  api.Pause  `json:"pause,omitzero"`  // the longest steps of Blackout
 
+	// Request is set if the workload may restart should its live move fail; see repeat.go. NotLive says that it has.
+	Request *api.MigrateRequest `json:"request,omitempty"`
+	NotLive bool                `json:"not_live,omitempty"`
+	Repeat  api.Repeat          `json:"repeat,omitzero"`
+	Repeats migration.ID        `json:"repeats,omitempty"`
+
 	// With lists the migrations of the other members of the set, which share this one's verdict. While this migration
 	// waits for them, Ballot holds its pending freeze or COMMIT step, and Proven its pending end of probation.
 	With   []migration.ID  `json:"with,omitempty"`

@@ -191,6 +191,9 @@ type SessionState struct {
 	Progress  Progress          `json:"progress"`
 	FrozenAt  time.Time         `json:"frozen_at,omitzero"`      // source's clock
 	FrozenFor time.Duration     `json:"frozen_for_ns,omitempty"` // how long the source's tree has not run, measured on the source
+	// NotLive is true if this workload's own dump or restore has failed, so that a cold move may succeed. It lasts beyond
+	// the rollback.
+	NotLive bool `json:"not_live,omitempty"`
 	// SendsNoMore is true on a source whose worker restarted while the tree was held. The target will receive nothing
 	// more.
 	SendsNoMore bool `json:"sends_no_more,omitempty"`

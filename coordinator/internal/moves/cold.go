@@ -74,7 +74,11 @@ func (mv *Moves) checkFallback(ctx context.Context, s *set, to string) (Examinat
 	case err != nil:
 		return live, err
 	}
+	maps.Copy(notLive, s.failed)
 	cold := s.mustRestart(notLive, mv.node.Level() > protocol.Previous)
+	if len(cold) == 0 && len(s.failed) > 0 {
+		return Examination{}, errs.New(errs.Refused, "a member of its set would have to restart too, and has no --fallback cold")
+	}
 	if len(cold) == 0 {
 		return live, err
 	}

@@ -38,9 +38,17 @@ type Examination struct {
 // Examine has the source inspect the tree and the target check it, and all that have to move with it. For "anywhere" it
 // tries the next best host as long as the doctor refuses. Of the move's options, only ResetConnections and Mode count.
 func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.MigrateRequest) (Examination, error) {
+	return mv.examine(ctx, w, req, nil)
+}
+
+func (mv *Moves) examine(ctx context.Context, w record.Workload, req api.MigrateRequest, before attempt) (Examination, error) {
 	all, err := mv.gather(ctx, w, req)
 	if err != nil {
 		return Examination{}, err
+	}
+	if before != nil {
+		all.failed = before.restarts()
+		return mv.checkTargets(ctx, all, req.To, mv.checkFallback)
 	}
 	return mv.checkModes(ctx, all, req.To)
 }

@@ -28,13 +28,18 @@ func (mv *Moves) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migra
 
 // MigrateIf is like Migrate, but lets the callback agrees veto the move after the doctor has inspected the tree.
 func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
-	w, exam, err := mv.Check(ctx, req)
+	return mv.migrate(ctx, req, nil, agrees)
+}
+
+// migrate is MigrateIf for a move that follows a failed attempt. before is nil for the first.
+func (mv *Moves) migrate(ctx context.Context, req api.MigrateRequest, before attempt, agrees func(workerapi.Inventory) error) (api.Migration, error) {
+	w, exam, err := mv.check(ctx, req, before)
 	if err == nil {
 		err = agrees(exam.Inventory)
 	}
 	if err == nil && len(exam.replaced) > 0 {
 		if err = mv.endReplaced(ctx, exam); err == nil {
-			w, exam, err = mv.Check(ctx, req)
+			w, exam, err = mv.check(ctx, req, before)
 		}
 	}
 	if err == nil && !isAlone(req) {
@@ -43,11 +48,15 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err != nil {
 		return api.Migration{}, err
 	}
-	return mv.admit(ctx, w, req, exam)
+	return mv.admit(ctx, w, req, exam, before)
 }
 
 // Check makes all checks of Migrate, and begins nothing.
 func (mv *Moves) Check(ctx context.Context, req api.MigrateRequest) (record.Workload, Examination, error) {
+	return mv.check(ctx, req, nil)
+}
+
+func (mv *Moves) check(ctx context.Context, req api.MigrateRequest, before attempt) (record.Workload, Examination, error) {
 	if err := req.Options.Check(); err != nil {
 		return record.Workload{}, Examination{}, err
 	}
@@ -61,7 +70,7 @@ func (mv *Moves) Check(ctx context.Context, req api.MigrateRequest) (record.Work
 	if err := mv.mayAdmitCold(ctx, w, req); err != nil && req.Options.IsCold() {
 		return w, Examination{}, err
 	}
-	exam, err := mv.Examine(ctx, w, req)
+	exam, err := mv.examine(ctx, w, req, before)
 	for _, m := range append([]examinedMember{{w, exam}}, exam.otherMembers...) {
 		if err == nil && m.exam.Cold() {
 			err = mv.mayAdmitCold(ctx, m.Workload, req)
@@ -95,7 +104,7 @@ func (mv *Moves) Movable(name, to string) (record.Workload, error) {
 	return w, err
 }
 
-func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, exam Examination) (api.Migration, error) {
+func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, exam Examination, before attempt) (api.Migration, error) {
 	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
 	deadline := time.Now().UTC().Add(cmp.Or(req.Options.Resolved().Deadline, migration.DefaultDeadline))
 	members := append([]examinedMember{{w, exam}}, exam.otherMembers...)
@@ -118,6 +127,7 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 			Migration: newMigrationID(m.Name), Workload: m.Name, Source: m.Owner, Target: exam.target, Epoch: m.Epoch,
 			SourceBoot: exam.sourceBoot, TargetBoot: exam.targetBoot, Options: options, Plan: req.Plan,
 			Deadline: deadline, Findings: m.exam.notable(), Found: m.exam.Inventory.Spec.Found(),
+			Request: mv.requestToRepeat(ctx, m, req), Repeats: before[m.Name].ID,
 		})
 	}
 	for i, m := range members {
@@ -174,6 +184,15 @@ func (mv *Moves) AbortMigration(ctx context.Context, id migration.ID, why string
 		if err != nil {
 			return api.Migration{}, err
 		}
+		if m.Repeat.Due {
+			if err := mv.node.Record(ctx, record.NoRepeat{Migration: id, Refused: why}); err != nil && errs.KindOf(err) != errs.Conflict {
+				return api.Migration{}, err
+			}
+			continue
+		}
+		if m.Repeat.Migration != "" {
+			return mv.AbortMigration(ctx, m.Repeat.Migration, why)
+		}
 		switch m.Verdict() {
 		case migration.Abort:
 			return mv.status.Migration(ctx, id)
@@ -205,6 +224,6 @@ func (mv *Moves) WatchMigration(ctx context.Context, id migration.ID, f func(api
 	return status.Watch(ctx, mv.status, func() (<-chan struct{}, <-chan struct{}) { return mv.node.Changed(), mv.drivers.Changed() },
 		func() (api.Migration, bool, error) {
 			m, err := mv.status.Migration(ctx, id)
-			return m, m.Phase.Final(), err
+			return m, m.IsOver(), err
 		}, f)
 }

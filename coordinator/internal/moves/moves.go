@@ -41,7 +41,7 @@ func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l 
 }
 
 // Run drives the migrations until ctx is done.
-func (mv *Moves) Run(ctx context.Context) { mv.drivers.Run(ctx) }
+func (mv *Moves) Run(ctx context.Context) { base.RunAll(ctx, mv.drivers.Run, mv.repeatAll) }
 
 // SetPrelude sets drive.Set.Prelude.
 func (mv *Moves) SetPrelude(plan func(record.Migration) drive.Prelude) { mv.drivers.Prelude = plan }

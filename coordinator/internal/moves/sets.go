@@ -36,6 +36,7 @@ type set struct {
 	keeps   bool           // see workerapi.KeepClients
 	drains  bool           // its host is being emptied, and will forward no published port
 	ranks   map[string]int // if members move cold: each one's workerapi.MoveOptions.Rank
+	failed  reasons        // the members that restart because an earlier attempt has failed
 	checked *sync.Map      // has the Examination of each memberCheck that the request has made
 }
 

@@ -75,7 +75,7 @@ func (k *waker) advanced(s *record.State) (news []watchedMove) {
 	before := k.moves
 	k.moves = make(map[migration.ID]watchedMove, len(before))
 	for id, m := range s.Migrations {
-		if m.Phase.Final() {
+		if m.IsOver() {
 			continue
 		}
 		about := plan.Concern{Source: m.Source, Target: m.Target, Workload: m.Workload, Group: s.Workloads[m.Workload].Group}

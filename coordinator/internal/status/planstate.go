@@ -53,7 +53,7 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 		names = append(names, s.Owned(host)...)
 	}
 	for _, m := range s.Migrations {
-		if !m.Phase.Final() {
+		if !m.IsOver() {
 			names = append(names, m.Workload)
 		} else if !sc.Past {
 			continue

@@ -155,7 +155,7 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 		}
 		_, err := l.src.run(ctx, rules.Freezing)
 		if !errors.Is(err, engine.ErrMoment) || !l.memory.lazy() || try == freezeTries || !l.src.set.member.Again(allClear) { // a full dump has already streamed pages
-			return err
+			return l.src.noteNotLive(ctx, err)
 		}
 		l.gate.divert(tree.Diversion.Requests)
 		l.src.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})

@@ -109,9 +109,9 @@ func (l *liveTarget) do(ctx context.Context, op rules.Op) error {
 	case rules.Receive:
 		return l.t.receive(ctx, l.stream, l.in)
 	case rules.Restore:
-		return l.restore.finish(ctx)
+		return l.t.noteNotLive(ctx, l.restore.finish(ctx))
 	case rules.VouchFor:
-		return l.awaitMemory(ctx)
+		return l.t.noteNotLive(ctx, l.awaitMemory(ctx))
 	case rules.TellHeld:
 		l.publishHeld()
 	case rules.AwaitServers:

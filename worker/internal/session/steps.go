@@ -2,9 +2,11 @@ package session
 
 import (
 	"context"
+	"errors"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/worker/internal/barrier"
 	"drover/worker/session/rules"
 )
 
@@ -109,6 +111,16 @@ func (s *session) publishFailure() {
 		st.Done(rules.TellFailed, st.Verdict)
 		st.Error, st.Next, st.Kind = err.Error(), errs.NextOf(err), errs.KindOf(err).String()
 	})
+}
+
+// noteNotLive notes that a dump or a restore has failed with err, unless it was called off, or the cause is the link or
+// another member of the set. It returns err.
+func (s *session) noteNotLive(ctx context.Context, err error) error {
+	isOthers := errors.Is(err, barrier.ErrLeft) || errors.Is(err, barrier.ErrAgain) || errs.KindOf(err) == errs.Unavailable
+	if err != nil && ctx.Err() == nil && !isOthers {
+		s.update(func(st *rules.Session) { st.NotLive = true })
+	}
+	return err
 }
 
 // publishStep publishes that op's step has been reached.
