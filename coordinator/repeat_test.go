@@ -56,7 +56,11 @@ func TestTheNextLeaderRepeatsAMoveCold(t *testing.T) {
 			t.Fatalf("the repeat is not due: %+v", m.Repeat)
 		}
 		c.kill(c.leader())
-		if cold := c.finish(c.finish(id).Repeat.Migration); cold.Phase != migration.Done || !cold.Options.IsCold() {
+		repeat := c.finish(id).Repeat
+		if repeat.Migration == "" {
+			t.Fatalf("it was not repeated: %+v", repeat)
+		}
+		if cold := c.finish(repeat.Migration); cold.Phase != migration.Done || !cold.Options.IsCold() {
 			t.Errorf("its repeat is %s: %s", cold.Phase, cold.Reason)
 		}
 	})
@@ -91,8 +95,9 @@ func TestOnlyTheMemberThatHasFailedRestarts(t *testing.T) {
 func TestADrainRepeatsAMoveColdAndNeverShowsItAsFailed(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.withFailingRestore().judgeFor = 3 * time.Second
-		p := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha", Options: fallsBack}))(t).Plan
-		err := c.any().WatchPlan(t.Context(), p.Spec.Name, func(now api.Plan) error {
+		name := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha", Options: fallsBack}))(t).Plan
+		var p api.Plan
+		err := c.any().WatchPlan(t.Context(), name, func(now api.Plan) error {
 			if p = now; len(p.Items) > 0 && p.Items[0].State == "failed" {
 				t.Errorf("the item has failed: %s", p.Items[0].Reason)
 			}

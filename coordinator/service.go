@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"io"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/archive"
@@ -147,4 +148,21 @@ func (s service) Networks(ctx context.Context) ([]api.Network, error) { return s
 
 func (s service) Points(ctx context.Context, name string) (api.PointList, error) {
 	return s.archive.Points(ctx, name)
+}
+
+// recoveryWorksWithin is how long a recovery waits for its workloads to be without faults. They may have started afresh.
+const recoveryWorksWithin = 30 * time.Second
+
+// Recover implements api.Calls. It also has the new host check that the workloads work.
+func (s service) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
+	out, err := s.Recovery.Recover(ctx, name, o)
+	if err != nil {
+		return out, err
+	}
+	until := time.Now().Add(recoveryWorksWithin)
+	for _, member := range append([]string{name}, out.With...) {
+		within := max(time.Until(until), time.Second)
+		out.Faults = append(out.Faults, s.fleet.ArrivalFaults(ctx, out.Workload.Owner, member, within)...)
+	}
+	return out, nil
 }

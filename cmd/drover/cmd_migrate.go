@@ -50,7 +50,7 @@ drover migrate cache --to anywhere --downtime 100ms --strict
 drover migrate cache --to beta --policy must-move --dry-run
 drover migrate job --to beta --final-state stopped --source-final-state stopped`,
 	exits: exits{
-		errs.Failed:   "the operation failed, the service died just after its move, or ctrl-C left it to the cluster",
+		errs.Failed:   "the operation failed, the service died or does not work just after its move, or ctrl-C left it to the cluster",
 		errs.NotFound: "there is no such service or host",
 		errs.Conflict: "the service is already moving or has exited, or the target is cordoned",
 		errs.Refused:  "the doctor found a NO-GO, or the target lacks memory",

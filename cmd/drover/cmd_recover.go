@@ -14,6 +14,7 @@ import (
 	"drover/coordinator/operation"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 var pageRecover = page{
@@ -99,7 +100,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		for _, note := range r.Workload.Status.Notes {
 			a.Say("note: %s", note)
 		}
-		return a.Show(render.Recovered(r))
+		return cmp.Or(a.Show(render.Recovered(r)), faultError(r.Faults))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		plan := len(args) > 0 && isPlan(args[0])
@@ -209,7 +210,18 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 		results = append(results, result)
 	}
 	slices.SortFunc(results, func(a, b render.RecoveryResult) int { return strings.Compare(a.Name, b.Name) })
-	return cmp.Or(a.showRecovery(results, len(results), choice), failed)
+	return cmp.Or(a.showRecovery(results, len(results), choice), failed, recoveryFaults(done))
+}
+
+// recoveryFaults returns faultError for all that an operation has recovered.
+func recoveryFaults(done api.Operation) error {
+	var all []reason.Reason
+	for _, r := range done.Results() {
+		if r.Recovered != nil {
+			all = append(all, r.Recovered.Faults...)
+		}
+	}
+	return faultError(all)
 }
 
 // showRecovery prints a view that has the given number of rows, and then what was left out of it.

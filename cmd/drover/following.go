@@ -171,7 +171,7 @@ func outcome(m api.Migration) error {
 			WithNext("%s", m.Crash.Command)
 	}
 	if m.Phase != migration.RolledBack {
-		return nil
+		return faultError(m.Faults)
 	}
 	how := "was not moved to " + m.Target
 	if m.Verdict == migration.Reclaim {
@@ -190,6 +190,18 @@ func outcome(m api.Migration) error {
 		why += "; it was not repeated cold: " + m.Repeat.Refused
 	}
 	return errs.New(errs.Aborted, "%s %s: %s", m.Workload, how, why).WithNext("%s", next)
+}
+
+// faultError returns the error for the faults that were found after a move or a recovery, or nil if there is none.
+func faultError(faults []reason.Reason) error {
+	if len(faults) == 0 {
+		return nil
+	}
+	var texts []string
+	for _, f := range faults {
+		texts = append(texts, f.Text)
+	}
+	return errs.New(errs.Failed, "%s", strings.Join(texts, "; ")).WithNext("%s", faults[0].Command)
 }
 
 // lostNote tells the user that a watch has lost its coordinator.

@@ -205,6 +205,8 @@ type Migration struct {
 	Pause Pause `json:"pause,omitzero"`
 	// Crash says how the service has died on the target during probation, if it stays there all the same.
 	Crash reason.Reason `json:"crash,omitzero"`
+	// Faults are what the target has found wrong with the service at the end. Health has those that are left.
+	Faults []reason.Reason `json:"faults,omitempty"`
 	// Repeat says what follows the rollback of a live move that may fall back to a cold one. Repeats is the reverse link.
 	Repeat  Repeat       `json:"repeat,omitzero"`
 	Repeats migration.ID `json:"repeats,omitempty"`

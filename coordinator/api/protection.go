@@ -7,6 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/retention"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -235,4 +236,6 @@ type Recovered struct {
 	Without []string `json:"without,omitempty"`
 	// With lists the other members of its set that this call has recovered.
 	With []string `json:"with,omitempty"`
+	// Faults are what its new host has found wrong with it, or with those members. Health has those that are left.
+	Faults []reason.Reason `json:"faults,omitempty"`
 }

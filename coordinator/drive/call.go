@@ -20,7 +20,7 @@ var limits = map[Verb]time.Duration{
 	Limit:   5 * time.Second,
 	Decide:  90 * time.Second, // returns when it has been acted on: a hung CRIU has 60 s
 	Confirm: 90 * time.Second,
-	Record:  10 * time.Second,
+	Record:  20 * time.Second, // the last step waits for the target's check
 }
 
 // answer is the result of a call.

@@ -59,7 +59,11 @@ type siteSteps struct {
 }
 
 func (s siteSteps) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
-	return s.job.recoverMember(ctx, name, o)
+	done, err := s.job.recoverMember(ctx, name, o)
+	for _, fault := range done.Faults { // it may need a later group, so only the site's own probes fail it
+		done.Workload.Status.Notes = append(done.Workload.Status.Notes, fault.Text)
+	}
+	return done, err
 }
 
 func (s siteSteps) Probe(ctx context.Context, name string, p api.Probing) (report workerapi.ProbeReport, err error) {

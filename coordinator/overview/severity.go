@@ -17,6 +17,7 @@ var severities = map[string]struct {
 	reason.WorkloadCrashed:  {is: api.HealthError},
 	reason.VolumeMissing:    {is: api.HealthError},
 	reason.ServerElsewhere:  {is: api.HealthError},
+	reason.ArrivalFaulty:    {is: api.HealthError},
 	reason.ServiceDown:      {is: api.HealthError},
 	reason.WaitsForRestart:  {api.HealthWarning, time.Minute},
 	reason.FailoverBlocked:  {is: api.HealthError},

@@ -148,9 +148,9 @@ func (d *decision) settle() {
 			item.State = moved // its record has been forgotten since
 		case !known:
 			item.State = waiting
-		case m.Phase == migration.Done && m.Crash.Code != "": // it has moved, but what has killed it may kill the next one
+		case m.Phase == migration.Done && harm(m).Code != "": // it has moved, but what has harmed it may harm the next one
 			item.To = m.Target
-			item = d.withState(item, failed, m.Crash)
+			item = d.withState(item, failed, harm(m))
 		case m.Phase == migration.Done && back:
 			item.State = movedBack
 		case m.Phase == migration.Done:

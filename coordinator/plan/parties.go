@@ -277,7 +277,7 @@ func (d *decision) reunite() {
 			continue
 		}
 		for _, i := range slices.Backward(p.away) {
-			if item := d.plan.Items[i]; d.hasCrashedOnArrival(item) && item.To != p.from { // it goes back like the others
+			if item := d.plan.Items[i]; d.wasHarmedOnArrival(item) && item.To != p.from { // it goes back like the others
 				d.setItem(i, item, moved, reason.Reason{})
 			}
 			if item := d.plan.Items[i]; item.State == moved && !d.starting[item.Workload] {
@@ -290,10 +290,10 @@ func (d *decision) reunite() {
 	}
 }
 
-// hasCrashedOnArrival reports whether an item has failed only by a death in probation, after which it was started on its target.
-func (d *decision) hasCrashedOnArrival(item api.PlanResult) bool {
+// wasHarmedOnArrival reports whether an item has failed although it is on its target; see harm.
+func (d *decision) wasHarmedOnArrival(item api.PlanResult) bool {
 	m := d.migrations[item.Migration]
-	return item.State == failed && m != nil && m.Crash.Code != "" && reason.Find(item.Reasons, m.Crash.Code).Code != ""
+	return item.State == failed && m != nil && harm(m).Code != "" && reason.Find(item.Reasons, harm(m).Code).Code != ""
 }
 
 // Midway reports whether cancelling a plan now could part workloads that may need each other.

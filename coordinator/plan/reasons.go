@@ -156,6 +156,14 @@ func undone(m *api.Migration) reason.Reason {
 	return why
 }
 
+// harm returns how a workload has died on its target in probation, or else its first fault there, or the zero Reason.
+func harm(m *api.Migration) reason.Reason {
+	if m.Crash.Code == "" && len(m.Faults) > 0 {
+		return m.Faults[0]
+	}
+	return m.Crash
+}
+
 func notBack(why reason.Reason) reason.Reason {
 	why.Text = "could not be moved back: " + why.Text
 	return why

@@ -114,6 +114,8 @@ type Step struct {
 	Pause  api.Pause  `json:"pause,omitzero"`  // released: the longest steps of Blackout
 	// Alone limits a RECLAIM to this member of a set. The other members' migrations then finish independently.
 	Alone bool `json:"alone,omitempty"`
+	// Faults come with the end of a committed migration.
+	Faults []reason.Reason `json:"faults,omitempty"`
 	// NotLive comes with the end of a rollback, if a host has said workerapi.SessionState.NotLive.
 	NotLive bool `json:"not_live,omitempty"`
 }
@@ -228,7 +230,7 @@ func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Wo
 	case migration.EvReleased:
 		m.Blackout, m.Pause = t.Blackout, t.Pause
 	case migration.EvConfirm, migration.EvUndone:
-		w.Migration, m.NotLive = "", t.NotLive
+		w.Migration, m.NotLive, m.Faults = "", t.NotLive, t.Faults
 	}
 	return m, w
 }

@@ -17,7 +17,7 @@ func forPrevious(change Change) Change {
 	case Admit:
 		return previousAdmit(c)
 	case Step:
-		c.NotLive = false
+		c.NotLive, c.Faults = false, nil
 		c.Answers = previousAnswers(c.Answers)
 		return c
 	case Note:

@@ -23,7 +23,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 	protocoltest.Check(t, types, func(v any) any {
 		if takeOver, ok := v.(WorkloadTakeOver); ok && takeOver.Migration != nil { // it is derived from surveys, which have none of these
 			m := *takeOver.Migration
-			m.Crash, m.Findings = reason.Reason{}, nil
+			m.Crash, m.Findings, m.Faults = reason.Reason{}, nil, nil
 			m.Transitions, m.Resolutions, m.Passed, m.Proven, m.Ballot = nil, nil, nil, nil, nil
 			m.Request, m.NotLive, m.Repeat, m.Repeats = nil, false, api.Repeat{}, ""
 			takeOver.Migration = &m

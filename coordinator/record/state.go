@@ -224,6 +224,9 @@ type Migration struct {
 	Copied api.Copied `json:"copied,omitzero"` // until the freeze
 	Pause  api.Pause  `json:"pause,omitzero"`  // the longest steps of Blackout
 
+	// Faults are what the target has found wrong with the workload at the end.
+	Faults []reason.Reason `json:"faults,omitempty"`
+
 	// Request is set if the workload may restart should its live move fail; see repeat.go. NotLive says that it has.
 	Request *api.MigrateRequest `json:"request,omitempty"`
 	NotLive bool                `json:"not_live,omitempty"`

@@ -8,6 +8,7 @@ import (
 	"drover/internal/crypto/keyring"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
@@ -186,6 +187,11 @@ type Calls interface {
 	// migration.KeepSourceFor. A restart of the worker forgets it.
 	//drover:call POST /v1/sessions/{id}/keep-source {epoch}
 	KeepSource(ctx context.Context, id migration.ID, epoch migration.Epoch) error
+
+	// CheckArrival returns what is wrong with a workload that a move or a recovery has brought here. It answers as soon as
+	// nothing is, and at the latest after within.
+	//drover:call POST /v1/workloads/{name}/check-arrival {within_ns}
+	CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error)
 
 	// Calls for running a command, or copying files, in a workload.
 

@@ -10,6 +10,7 @@ import (
 	"drover/internal/crypto/keyring"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	"drover/internal/rpc/call"
@@ -58,6 +59,7 @@ var table = call.Table[Calls]{
 	{Name: "Data", Method: Calls.Data, Pattern: "POST /v1/data", Fields: []string{"dirs"}},
 	{Name: "Examine", Method: Calls.Examine, Pattern: "POST /v1/examine"},
 	{Name: "KeepSource", Method: Calls.KeepSource, Pattern: "POST /v1/sessions/{id}/keep-source", Fields: []string{"epoch"}},
+	{Name: "CheckArrival", Method: Calls.CheckArrival, Pattern: "POST /v1/workloads/{name}/check-arrival", Fields: []string{"within_ns"}},
 	{Name: "Exec", Method: Calls.Exec, Pattern: "POST /v1/workloads/{name}/exec"},
 	{Name: "Remains", Method: Calls.Remains, Pattern: "GET /v1/workloads/{name}/remains"},
 	{Name: "PointSpec", Method: Calls.PointSpec, Pattern: "POST /v1/workloads/{name}/points/spec", Fields: []string{"key,omitempty"}},
@@ -215,6 +217,9 @@ func (via proxy) Examine(ctx context.Context, spec workload.Spec) (Inventory, er
 }
 func (via proxy) KeepSource(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	return call.Do(ctx, via.Proxy, "KeepSource", &id, &epoch)
+}
+func (via proxy) CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error) {
+	return call.Get[[]reason.Reason](ctx, via.Proxy, "CheckArrival", &name, &within)
 }
 func (via proxy) Exec(ctx context.Context, name string, req ExecRequest) (io.ReadWriteCloser, error) {
 	return call.Get[io.ReadWriteCloser](ctx, via.Proxy, "Exec", &name, &req)

@@ -241,3 +241,11 @@ type Listener struct {
 	// Follows says that the program does not need this Address. On another host it gets the corresponding one.
 	Follows bool `json:"follows,omitempty"`
 }
+
+// Served returns the listeners in the network that the tree is in.
+func (i Inventory) Served() []Listener {
+	if i.OwnNetNS {
+		return i.OwnListeners
+	}
+	return i.Listeners
+}

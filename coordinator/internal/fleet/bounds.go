@@ -79,7 +79,7 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
 	known := []string{
 		reason.VolumeMissing, reason.MountPending, reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped,
-		reason.DiskFull, reason.KeeperTooOld, reason.ServerElsewhere,
+		reason.DiskFull, reason.KeeperTooOld, reason.ServerElsewhere, reason.ArrivalFaulty,
 	}
 	for _, p := range all[:min(len(all), maxProblems)] {
 		if !slices.Contains(known, p.Code) {

@@ -5,6 +5,7 @@ package moves
 import (
 	"context"
 	"slices"
+	"time"
 
 	"drover/coordinator/drive"
 	"drover/coordinator/internal/base"
@@ -49,8 +50,12 @@ func (mv *Moves) SetPrelude(plan func(record.Migration) drive.Prelude) { mv.driv
 // Live returns what a migration's driver knows beyond the record.
 func (mv *Moves) Live(id migration.ID) drive.Live { return mv.drivers.Live(id) }
 
+// worksWithin is how long the end of a move waits for its workload to be without faults.
+const worksWithin = 5 * time.Second
+
 // refreshingLog is the record for the drivers of migrations. It asks a migration's hosts about the workload before it
-// records the end, so that whoever sees the end also sees the states in which it has left the trees.
+// records the end, so that whoever sees the end also sees the states in which it has left the trees. It
+// also has the target check that the workload works.
 type refreshingLog struct {
 	drive.Log
 	moves *Moves
@@ -60,6 +65,10 @@ func (r refreshingLog) Propose(ctx context.Context, by string, change record.Cha
 	step, _ := change.(record.Step)
 	if slices.Contains(step.Events, migration.EvConfirm) || slices.Contains(step.Events, migration.EvUndone) {
 		if m, err := r.moves.node.Migration(step.Migration); err == nil {
+			if slices.Contains(step.Events, migration.EvConfirm) && m.Crash.Code == "" {
+				step.Faults = r.moves.fleet.ArrivalFaults(ctx, m.Target, m.Workload, worksWithin)
+				change = step
+			}
 			r.moves.fleet.RefreshHosts(ctx, m.Workload, m.Source, m.Target)
 		}
 	}

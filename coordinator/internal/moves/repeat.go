@@ -148,8 +148,8 @@ func (mv *Moves) settleRepeat(ctx context.Context, a attempt) {
 		for isPassing(err) && wait.Sleep(asking, repeatEvery) {
 			err = mv.repeat(asking, a, req)
 		}
-		if err == nil {
-			return // a member that has ended meanwhile is still due, and is settled next
+		if err == nil || ctx.Err() != nil {
+			return // what is still due is settled next, by this leader or another
 		}
 		outcome.Refused = err.Error()
 	}

@@ -116,6 +116,6 @@ func (v *Status) MigrationNow(m record.Migration) api.Migration {
 		Reason: reason, Next: next, Options: m.Options, Plan: m.Plan, By: m.By, Blackout: m.Blackout, Pause: m.Pause,
 		Downtime: api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout), Transitions: m.Transitions, Progress: live.Source.Progress, Filling: live.Target.Filling, Findings: m.Findings,
 		Reasons: slices.Concat(migrationReasons(m, live.Waits), holdReasons(m, live.Source), slowReasons(m, live.Source.Progress)),
-		Copied:  m.Copied, With: m.With, Crash: m.Crashed(), Repeat: m.Repeat, Repeats: m.Repeats,
+		Copied:  m.Copied, With: m.With, Crash: m.Crashed(), Faults: m.Faults, Repeat: m.Repeat, Repeats: m.Repeats,
 	}
 }

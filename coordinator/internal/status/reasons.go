@@ -126,6 +126,7 @@ func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.R
 	if crash := m.Crashed(); crash.Code != "" {
 		all = append(all, crash)
 	}
+	all = append(all, m.Faults...)
 	if why := m.Why(); why.Code != "" {
 		if why.Command == "" {
 			why = why.WithCommand("to try again: drover migrate %s --to %s", m.Workload, m.Target)

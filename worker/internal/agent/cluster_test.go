@@ -20,6 +20,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
 	"drover/transfer/link"
@@ -212,6 +213,9 @@ func (m model) Probe(context.Context, string, workerapi.ProbeRequest) (workerapi
 }
 func (m model) Drill(context.Context, string, workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	return workerapi.DrillReport{}, errs.New(errs.Refused, "a model has no points")
+}
+func (model) CheckArrival(context.Context, string, time.Duration) ([]reason.Reason, error) {
+	return nil, nil
 }
 func (m model) Filled(string) {}
 

@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
@@ -65,6 +66,7 @@ type workloadCalls interface {
 	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret) (workload.Status, error)
 	Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
 	Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (workerapi.ProbeReport, error)
+	CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error)
 	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
 	StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error)
 	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)

@@ -239,6 +239,19 @@ func (j Job) StartUnit(ctx context.Context) error {
 	})
 }
 
+// IsOn reports whether a job has been switched on, and systemd keeps its unit as StartUnit and Wait have left it.
+func (j Job) IsOn(ctx context.Context) (isOn bool, err error) {
+	if j.Off || j.Unit == "" || j.RunsProject() || j.Waits() || j.isOwnSocket() && j.StartsWorkload && !j.Active {
+		return !j.Off, nil
+	}
+	err = withUnits(ctx, func(u supervisor.Units) error {
+		d, err := u.Describe(ctx, j.Unit)
+		isOn = d.Active
+		return err
+	})
+	return isOn, err
+}
+
 // startTimer starts a calendar timer that goes on from j.Last. systemd reads that time from a stamp file, and makes up for
 // a missed run, if the timer is persistent (systemd.timer(5)). After a move every timer is so for its start.
 func (j Job) startTimer(ctx context.Context, u supervisor.Units) (err error) {

@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/probe"
 )
 
 // whole is the part of a capture that makes it independent of the host that restores it. It works before and after the
@@ -110,6 +111,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	if c.Servers != nil {
 		m.Servers = c.Servers()
 	}
+	m.Ports, _ = probe.ServedBy(append([]int{c.Record.Pid}, c.Record.Pids()...)) // a tree that has just ended has none
 	if len(m.Links) > 0 {
 		m.Format = linksFormat
 	}

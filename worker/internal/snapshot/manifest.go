@@ -29,6 +29,7 @@ import (
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/probe"
 )
 
 // Files of a checkpoint beside CRIU's images.
@@ -74,6 +75,8 @@ type Manifest struct {
 	Access workerapi.VolumeAccess `json:"access,omitzero"`
 	// Servers are those of its own host that it has connected to.
 	Servers []workerapi.LocalServer `json:"local_servers,omitempty"`
+	// Ports are those that it serves.
+	Ports []probe.Port `json:"ports,omitempty"`
 	// Programs are what it has mapped or open of its host's programs and libraries.
 	Programs []programs.Kept    `json:"programs,omitempty"`
 	Image    *storedImage       `json:"image,omitempty"` // of a container

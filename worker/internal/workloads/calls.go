@@ -8,6 +8,7 @@ import (
 
 	"drover/internal/crypto/keyring"
 	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
@@ -27,6 +28,11 @@ var _ tree.Host = (*Host)(nil)
 
 // Has calls [registry.Registry.Has].
 func (h *Host) Has(name string) bool { return h.registry.Has(name) }
+
+// CheckArrival calls [arrivals.Checker.Await].
+func (h *Host) CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error) {
+	return h.arrivals.Await(ctx, name, within), nil
+}
 
 // Workloads calls [registry.Registry.List].
 func (h *Host) Workloads(context.Context) ([]workload.Status, error) {

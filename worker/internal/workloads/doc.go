@@ -10,6 +10,7 @@
 //	stops      asking a program to end, without killing it
 //	keepers    the helper process that watches each tree
 //	services   whether systemd, docker or podman may start a workload
+//	arrivals   whether a workload works after a move or a recovery
 //	follow     the end of a tree, and the start of the next
 //	traffic    held and blocked packets; the repair of addresses and firewall rules
 //	dumps      what all dumps with CRIU share

@@ -18,6 +18,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/arrivals"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/capture"
 	"drover/worker/internal/workloads/dumps"
@@ -49,6 +50,7 @@ type Host struct {
 	local      *local.Controller    // likewise
 	keepers    *keepers.Keepers
 	services   *services.Controller
+	arrivals   *arrivals.Checker
 	projects   *projects.Controller
 	follower   *follow.Follower
 	outputs    *traffic.Outputs
@@ -118,6 +120,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(h.local.Run)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "local", h.local.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "arrivals", h.arrivals.Check()) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "accounts", h.attached.WatchAccounts) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
@@ -170,6 +173,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.services = &services.Controller{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
 	}
+	h.arrivals = &arrivals.Checker{Registry: h.registry, Records: stored, Attached: h.attached}
 	h.projects = &projects.Controller{
 		Here: h.here, Registry: h.registry, Attached: h.attached, Supervise: func(e *registry.Entry) { h.follower.Supervise(e) },
 	}

@@ -237,6 +237,8 @@ type RecoveryResult struct {
 	Error   string    `json:"error,omitempty"`
 	Next    string    `json:"next,omitempty"`
 	Notes   []string  `json:"notes,omitempty"`
+
+	Faults []reason.Reason `json:"faults,omitempty"`
 }
 
 // Record stores the outcome of a recovery.
@@ -246,7 +248,7 @@ func (r *RecoveryResult) Record(done api.Recovered, err error) {
 		return
 	}
 	r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
-	r.Notes = done.Workload.Status.Notes
+	r.Notes, r.Faults = done.Workload.Status.Notes, done.Faults
 }
 
 // WriteText implements View.
@@ -264,6 +266,8 @@ func (v Recoveries) WriteText(w io.Writer) {
 			if r.Next != "" {
 				said += " → " + r.Next
 			}
+		case len(r.Faults) > 0:
+			said = r.Faults[0].Text
 		case r.Already:
 			said = "recovered before"
 		}

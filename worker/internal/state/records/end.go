@@ -74,6 +74,8 @@ func (r Record) Next(boot string) Record {
 	next.Place = Place{Volumes: r.Place.Volumes, Made: r.Place.Made, Points: r.Place.Points, Root: r.Place.Root}
 	if next.Last, next.Delay = r.End, r.Delay; r.NextSpec != nil {
 		next.Spec = *r.NextSpec
+	} else { // a restart need not mend it
+		next.Expected = r.Expected
 	}
 	return next
 }

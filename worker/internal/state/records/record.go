@@ -52,6 +52,8 @@ type Record struct {
 	Cold *Cold `json:"cold,omitempty"`
 	// Barred are the ports that a barrier closes for a tree that arrives live, until the cold members of its set have started.
 	Barred []workerapi.Listener `json:"barred,omitempty"`
+	// Expected is zero once a tree that has come here is found to work.
+	Expected Expected `json:"expected,omitzero"`
 	// Flushed says that the files which Migration has brought here live are on the disks.
 	Flushed bool `json:"flushed,omitempty"`
 	// Undoing says that a rollback has begun to remove those files, so that what is at their paths may be the host's own.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -57,12 +56,7 @@ func (t Tree) listeners() ([]socktab.TCP, error) {
 		return nil, err
 	}
 	pids, err := cgroup.Group(t.Status().Cgroup).Pids()
-	own := map[uint64]bool{}
-	for d := range proc.Descriptors(pids...) {
-		if inode, is := proc.SocketInode(d.Object()); is {
-			own[inode] = true
-		}
-	}
+	own := socketsOf(pids)
 	all = slices.DeleteFunc(all, func(l socktab.TCP) bool { return !own[uint64(l.Inode)] })
 	slices.SortFunc(all, func(a, b socktab.TCP) int {
 		return cmp.Or(cmp.Compare(a.Local.Port(), b.Local.Port()), a.Local.Compare(b.Local))

@@ -240,3 +240,26 @@ func (c *Controller) HandBack(ctx context.Context, name string, forget func() er
 func (c *Controller) Rearmed(ctx context.Context, name string) {
 	c.changeAndReconcile(ctx, name, func(s *state) { s.HandedBack = true })
 }
+
+// JobsOff names those jobs and socket units of a workload that should be on by now, and are not.
+func (c *Controller) JobsOff(ctx context.Context, name string) (off []string, err error) {
+	if c == nil {
+		return nil, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.all[name]
+	if s == nil || !jobs.CanSwitch(s.Jobs, time.Now()) { // they wait until cron has passed a job's time
+		return nil, nil
+	}
+	for _, j := range s.Jobs {
+		isOn, err := j.IsOn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !isOn {
+			off = append(off, j.Name())
+		}
+	}
+	return off, nil
+}

@@ -34,10 +34,7 @@ func expectCold(r *records.Record, inv workerapi.Inventory) error {
 	if r.Spec.Traits().Restarts && !r.Service.Arrives {
 		return errs.New(errs.Refused, "no service manager of this host knows how to start it").WithNext("install the service here")
 	}
-	r.Cold = &records.Cold{Blocked: inv.Listeners, Probed: inv.Listeners}
-	if inv.OwnNetNS {
-		r.Cold.Probed = inv.OwnListeners
-	}
+	r.Cold = &records.Cold{Blocked: inv.Listeners, Probed: inv.Served()}
 	if r.Spec.HasOwnNetwork() {
 		r.Cold.Blocked = inv.OwnListeners
 	}

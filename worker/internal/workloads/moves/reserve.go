@@ -29,6 +29,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/probe"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/restores"
 	"drover/worker/internal/workloads/services"
@@ -110,6 +111,7 @@ func (mv *Mover) reserve(
 		Began: inv.Started, Packages: inv.Packages,
 	}
 	r.Probation = r.Spec.Restart != "" || r.Spec.Traits().Sandboxed && !inv.Cold
+	r.Expected.Ports = probe.Lasting(inv.Served())
 	r.Place = resources.Awaited(inv.SingleFiles, c)
 	d := drivers.For(r.Spec)
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
@@ -380,7 +382,9 @@ func (s *reservation) Keep(ctx context.Context) error {
 	s.mover.Here.SweepPrograms(ctx, r)
 	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
 	defer s.mover.Local.Confirm(ctx, s.e.Name, s.id)
+	r.Expected.IsDue = true
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
+		s.e.KeepLocked(r)
 		return nil
 	}
 	r.Apply(s.mover.Registry.Boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})

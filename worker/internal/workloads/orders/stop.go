@@ -144,7 +144,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 		return e.Status(), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
-	r.Kept = nil
+	r.Kept, r.Expected = nil, records.Expected{}
 	r.StopPending = false // the operator has found that it still serves after it was told to stop
 	r.Service.MarkReturn()
 	if err := ex.Here.Store.Put(r); err != nil {

@@ -173,6 +173,7 @@ func (rs *Restorer) RestoreAs(
 			return err
 		}
 		r.Restoring = nil
+		r.Expected = records.Expected{IsDue: !rs.Here.Drill, Ports: m.Ports}
 		r.Service.MarkReturn()
 		return nil
 	}
