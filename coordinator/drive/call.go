@@ -14,7 +14,7 @@ import (
 
 // limits bound one call; a call that runs out is repeated.
 var limits = map[Verb]time.Duration{
-	Open:    30 * time.Second,
+	Open:    migration.DefaultDeadline, // a repeat would start over; a dead host breaks the connection within seconds
 	Look:    3 * time.Second,
 	CutOver: 10 * time.Second,
 	Limit:   5 * time.Second,

@@ -26,6 +26,11 @@ func (v *View) hopeless() reason.Reason {
 				"it is left running", m.Workload, freezeLimit(m)).
 				WithCommand("see its output, fix the cause and repeat the move; if it needs longer, raise --freeze-deadline")
 		}
+		if v.Source.step() == workerapi.StepReady && v.Source.Lost.IsZero() {
+			return reason.New(reason.CutOverTooLong, "the cut-over took longer than %s: %s has not finished its last round or its dump",
+				freezeLimit(m), m.Source).
+				WithCommand("see in its log what it was waiting for: journalctl -u drover-worker; or allow more with --freeze-deadline")
+		}
 		return reason.New(reason.CutOverTooLong, "the cut-over took longer than %s", freezeLimit(m)).
 			WithCommand("see that the hosts reach each other, or allow more with --freeze-deadline")
 	}

@@ -27,6 +27,7 @@ type precopy struct {
 	throttle throttler
 
 	forecaster forecaster
+	grant      grant
 
 	rounds       []cutover.Round   // the latest finished rounds
 	caughtUp     []workerapi.Round // the rounds of catchUp, which are published after the freeze
@@ -45,11 +46,12 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
 		return err
 	}
+	defer c.awaitGrant(ctx, mayFreeze)()
 	c.files.ask(ctx)
 	ready, recordsDue := false, c.s.req.Spec.IsContainer()
 	for state := (cutover.State{}); ; {
 		priority := c.priority.ordinary()
-		if !ready && state.Closes(c.limits, c.rounds) {
+		if !ready && state.Closes(c.limits, c.rounds) || c.grant.isGiven() && !c.limits.Strict {
 			priority = pace.Closing
 		}
 		if !recordsDue && (priority != pace.Closing || c.forecaster.due.IsZero()) { // a container's restore begins with its records
@@ -137,6 +139,7 @@ func (c *precopy) dryRun(ctx context.Context) error {
 	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
 		return err
 	}
+	defer c.awaitGrant(ctx, nil)()
 	for range dryRounds {
 		if err := c.round(ctx); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -28,17 +29,20 @@ func (c *precopy) round(ctx context.Context) error {
 	reporter := &roundReporter{s: c.s, out: c.out, round: n, pages: uint64(max(c.s.req.Inventory.RSS, 0)) / image.PageSize}
 	reported := reporter.start()
 	paced := time.Duration(0)
-	keepToShare := func() error {
-		waited, err := c.s.host.cfg.CPU.Wait(ctx)
-		paced += waited + c.priority.pacer.wait()
-		return err
+	keepToShare := func(yield func() time.Duration) error {
+		if c.grant.isGiven() {
+			return cmp.Or(ctx.Err(), c.priority.set(pace.Closing))
+		}
+		waited, _ := c.s.host.cfg.CPU.Wait(c.grant.pending)
+		paced += waited + yield()
+		return ctx.Err()
 	}
 	offering, unpaced := time.Duration(0), paceEvery
 	stats, err := c.memory.tracker.Round(ctx, func(sp image.Space, addr uint64, data []byte) error {
 		defer func(since time.Time) { offering += time.Since(since) }(time.Now())
 		if unpaced += len(data); unpaced >= paceEvery {
 			unpaced = 0
-			if err := keepToShare(); err != nil {
+			if err := keepToShare(c.priority.pacer.wait); err != nil {
 				return err
 			}
 		}
@@ -59,7 +63,7 @@ func (c *precopy) round(ctx context.Context) error {
 		cost, err = c.out.EndRound(ctx)
 	}
 	if err == nil {
-		err = keepToShare() // also paces a round that found nothing
+		err = keepToShare(func() time.Duration { return c.priority.pacer.rest(c.grant.pending) }) // also paces a round that found nothing
 	}
 	reported()
 	if err != nil {

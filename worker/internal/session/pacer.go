@@ -73,15 +73,32 @@ func (p *pacer) end() {
 	}
 }
 
-// wait blocks until more may be copied, and returns how long it blocked.
+// longestWait bounds one wait between two pieces of a round. The share is that of the whole worker, and other moves may use
+// it up for as long as a drain lasts. What a round owes beyond this, its later waits pay.
+const longestWait = 100 * time.Millisecond
+
+// wait blocks until more may be copied, or for longestWait, and returns how long it blocked.
 func (p *pacer) wait() time.Duration {
+	ctx, cancel := context.WithTimeout(context.Background(), longestWait)
+	defer cancel()
+	return p.rest(ctx)
+}
+
+// rest is wait for the end of a round. It lasts at most until ctx is done.
+func (p *pacer) rest(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	if p.leave != nil {
 		p.takeLocked(p.priority) // pressAt may have passed within the round
 	}
 	yield, lasts := p.yield, p.lasts
 	p.mu.Unlock()
-	waited, _ := yield.Wait(lasts) // a new priority ends the wait
+	if yield == nil {
+		return 0
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(lasts, cancel)() // a new priority ends the wait
+	waited, _ := yield.Wait(ctx)
 	return waited
 }
 

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,4 +31,24 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 		p.take(nil, pace.Yielding, group)
 		want(pace.Pressing, "in a later round")
 	})
+}
+
+func TestARoundGoesOnWhileOtherWorkUsesUpTheShare(t *testing.T) {
+	p := pacer{pressAt: halfDeadline(workerapi.MoveOptions{})}
+	defer p.end()
+	p.take(nil, pace.Yielding, t.TempDir())
+	p.yield = pace.NewCPU(1)
+	var isOver atomic.Bool
+	defer isOver.Store(true)
+	for begun := time.Now(); time.Since(begun) < 100*time.Millisecond; { // a debt of seconds
+		runtime.Gosched()
+	}
+	go func() {
+		for !isOver.Load() {
+			runtime.Gosched()
+		}
+	}()
+	if waited := p.wait(); waited > 20*longestWait {
+		t.Errorf("it has waited for %s", waited)
+	}
 }

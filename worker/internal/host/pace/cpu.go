@@ -55,7 +55,7 @@ func newCPU(cores float64, now func() (at, used time.Duration)) *CPU {
 }
 
 // Wait blocks while the share is exceeded, and returns how long it blocked. Call it after every few milliseconds of
-// work.
+// work. Work that is not paced may exceed the share for ever, so it returns after longest at the latest.
 func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	if c == nil {
 		return 0, nil
@@ -63,7 +63,7 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	begun := time.Now()
 	for {
 		over, cores := c.owes()
-		if over <= 0 {
+		if over <= 0 || time.Since(begun) >= longest {
 			return time.Since(begun), ctx.Err()
 		}
 		if !wait.Sleep(ctx, min(sampleEvery, max(shortest, time.Duration(float64(over)/cores)))) {

@@ -34,6 +34,9 @@
 // Rounds start closing after the second one. While more than 1 GiB is left, they keep yielding as long as each halves
 // it.
 //
+// The share is the whole worker's, and other moves can use it up. So a round waits at most 100 ms at a time, and 10 s at its
+// end. Once its freeze is granted, it closes.
+//
 // Since Linux 6.12, a long slice lets waking threads preempt the worker. A much higher nice value would make it miss
 // heartbeats. Closing rounds do not yield, because what they leave is sent in the freeze. Use `--policy must-move` if a
 // move off a saturated host takes too long.
