@@ -51,11 +51,30 @@ func RootAt(socket string) string {
 }
 
 // UpperDir returns the writable layer of a process's root, or "". containerd's image store does not tell it.
-func UpperDir(pid int) string {
+func UpperDir(pid int) string { return rootOption(pid, "upperdir=") }
+
+// LowerDirs returns the other layers of a process's root, the top one first.
+func LowerDirs(pid int) (dirs []string) {
+	lower := rootOption(pid, "lowerdir=")
+	if lower == "" {
+		return nil
+	}
+	snapshots := filepath.Dir(filepath.Dir(UpperDir(pid)))
+	for dir := range strings.SplitSeq(lower, ":") {
+		if !filepath.IsAbs(dir) { // containerd shortens a long list
+			dir = filepath.Join(snapshots, dir)
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// rootOption returns what follows a prefix among the mount options of a process's root, or "".
+func rootOption(pid int, prefix string) string {
 	table, _ := mounts.Of(strconv.Itoa(pid)) // one that has ended has none
 	for _, m := range table {
 		for option := range strings.SplitSeq(m.VFSOptions, ",") {
-			if dir, ok := strings.CutPrefix(option, "upperdir="); ok && m.Mountpoint == "/" {
+			if dir, ok := strings.CutPrefix(option, prefix); ok && m.Mountpoint == "/" {
 				return dir
 			}
 		}

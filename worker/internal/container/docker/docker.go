@@ -303,6 +303,7 @@ func (d manager) Stop(ctx context.Context, id string) error {
 type dockerImage struct {
 	ID, Created string
 	Size        int64
+	Config      struct{ Labels map[string]string }
 }
 
 func (manager) image(ctx context.Context, name string) (dockerImage, error) {
@@ -311,7 +312,7 @@ func (manager) image(ctx context.Context, name string) (dockerImage, error) {
 
 // HasImage implements container.Images.
 func (d manager) HasImage(ctx context.Context, id string) (bool, error) {
-	_, err := d.image(ctx, "sha256:"+id)
+	_, err := d.imageOrStandIn(ctx, id)
 	if container.IsMissing(err) {
 		return false, nil
 	}
@@ -324,8 +325,16 @@ func (d manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
 }
 
 // SaveImages implements container.Projects.
-func (manager) SaveImages(ctx context.Context, ids []string, to io.Writer) error {
-	archive, err := dockerapi.Stream(ctx, http.MethodGet, "/images/get?names=sha256:"+strings.Join(ids, "&names=sha256:"), "", nil)
+func (d manager) SaveImages(ctx context.Context, ids []string, to io.Writer) error {
+	query := url.Values{}
+	for _, id := range ids {
+		image, err := d.imageToSave(ctx, id)
+		if err != nil {
+			return err
+		}
+		query.Add("names", image.ID)
+	}
+	archive, err := dockerapi.Stream(ctx, http.MethodGet, "/images/get?"+query.Encode(), "", nil)
 	if err != nil {
 		return err
 	}

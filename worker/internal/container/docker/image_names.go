@@ -77,6 +77,10 @@ func (d manager) otherUser(ctx context.Context, project string, image dockerImag
 // nameImage gives a name to an image if it may have it, and returns the reference with which to create a container: the
 // name, or else the id. A container outside a project takes only a free name.
 func (d manager) nameImage(ctx context.Context, project, id, name string) (string, error) {
+	own, err := d.imageOrStandIn(ctx, id)
+	if err != nil || own.isStandIn() {
+		return own.ID, err
+	}
 	has, err := d.image(ctx, name)
 	byID := "sha256:" + id
 	switch {
@@ -85,10 +89,6 @@ func (d manager) nameImage(ctx context.Context, project, id, name string) (strin
 	case !isTag(name, id) || err == nil && project == "":
 		return byID, nil
 	case err == nil:
-		own, err := d.image(ctx, byID)
-		if err != nil {
-			return "", err
-		}
 		if user, err := d.otherUser(ctx, project, has); err != nil || user != "" && !own.created().After(has.created()) {
 			return byID, err
 		}

@@ -21,11 +21,15 @@ func (d manager) Layers(ctx context.Context, image, spare string) ([]string, err
 	if err := errors.Join(os.MkdirAll(root, 0o700), makeInitLayer(init), unix.Statfs(spare, &disk)); err != nil {
 		return nil, err
 	}
-	if err := d.download(ctx, "/images/sha256:"+image+"/get", archive); err != nil {
+	has, err := d.imageOrStandIn(ctx, image)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.download(ctx, "/images/"+has.ID+"/get", archive); err != nil {
 		return nil, err
 	}
 	const mostNames = 10_000_000
-	_, err := oci.Unpack(ctx, oci.Source{Path: archive}, root, oci.Limits{Bytes: int64(disk.Bavail) * disk.Bsize / 2, Names: mostNames})
+	_, err = oci.Unpack(ctx, oci.Source{Path: archive}, root, oci.Limits{Bytes: int64(disk.Bavail) * disk.Bsize / 2, Names: mostNames})
 	return []string{init, root}, err
 }
 

@@ -100,10 +100,12 @@ func (e *examination) setup(ctx context.Context) error {
 		return err
 	}
 	e.Report.Needs.Setup, e.Findings = info.setup(), append(e.Findings, info.unfit()...)
-	image, err := e.image(ctx, e.is.Image)
+	image, err := e.imageOrStandIn(ctx, bareID(e.is.Image))
 	if container.IsMissing(err) {
-		e.Refuse("create the container anew", "the image of container %s has been removed", e.Container.Name)
-	} else if err != nil {
+		e.Note("", "docker has dropped the image of container %s, so one without a name is made of its layers", e.Container.Name)
+		image.Size, err = sizeOfLayers(ctx, e.Container.Pid)
+	}
+	if err != nil {
 		return err
 	}
 	return e.MeasureLayers(ctx, image.Size)

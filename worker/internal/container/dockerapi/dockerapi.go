@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -121,7 +122,16 @@ func Change(ctx context.Context, method, path string, in, out any) error {
 
 // Load gives dockerd an archive of images.
 func Load(ctx context.Context, archive io.Reader) error {
-	answer, err := Stream(ctx, http.MethodPost, "/images/load?quiet=1", "application/x-tar", io.NopCloser(archive))
+	return upload(ctx, "/images/load?quiet=1", archive)
+}
+
+// Import has dockerd make an image from an archive of files.
+func Import(ctx context.Context, archive io.Reader, options url.Values) error {
+	return upload(ctx, "/images/create?fromSrc=-&"+options.Encode(), archive)
+}
+
+func upload(ctx context.Context, path string, archive io.Reader) error {
+	answer, err := Stream(ctx, http.MethodPost, path, "application/x-tar", io.NopCloser(archive))
 	if err != nil {
 		return err
 	}
