@@ -63,6 +63,8 @@
 // sends those that the target lacks. The target restores from complete images. A restore point keeps its usual form,
 // and only its pause is longer.
 //
+// CRIU saves at most 1,024 pipes, unless drover makes room for more (manypipes.go).
+//
 // Every thousand mappings add some tens of milliseconds in any case.
 //
 // # Sockets

@@ -95,6 +95,8 @@ var catalogue = []signature{
 	sig("unix connection in flight", inFlight, errs.Failed, engine.ErrMoment,
 		"a unix connection that has data, or was closed, waits to be accepted", "try again; if it happens again and again, the program does not accept its connections"),
 	sig("packet pipe", `packetized mode for pipes`, errs.Refused, engine.ErrMoment, packetPipe, untilClosed),
+	sig("many pipes", `OOM storing pipe`, errs.Refused, engine.ErrMoment, // the next attempt counts them anew; see manypipes.go
+		"it has over 1,024 pipes, and CRIU could not be given room for them", "try again, or move it with --mode cold"),
 	sig("shared process", `Can't make (VM|FS) id for`, errs.Refused, engine.ErrMoment,
 		"two of its processes that are not threads were made with CLONE_$1, which CRIU cannot dump", "try again when one of the two has ended, or move it with --mode cold"),
 	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,

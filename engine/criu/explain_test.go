@@ -12,6 +12,7 @@ var lines = []struct{ name, line, want string }{
 	{"unix connection in flight", `(00.021203) Error (criu/sk-unix.c:506): unix: Non-empty write queue on an in-flight socket 0x2f1c3`, "try again"},
 	{"unix connection in flight", `(00.021203) Error (criu/sk-unix.c:525): unix: Found a closed in-flight socket to 0x2f1c0`, "try again"},
 	{"packet pipe", `(00.019822) Error (criu/pipes.c:490): The packetized mode for pipes is not supported yet`, "packet mode"},
+	{"many pipes", `(00.310044) Error (criu/pipes.c:430): OOM storing pipe`, "1,024 pipes"},
 	{"shared process", `(00.007012) Error (criu/cr-dump.c:668): Can't make VM id for 4711`, "CLONE_VM"},
 	{"mapped socket", `(00.008311) Error (criu/sockets.c:437): sockets: BUG at criu/sockets.c:437`, "mapped a TCP socket"},
 	{"new queue", `(00.011920) Error (criu/files-reg.c:1790): Can't lookup mount=912 for fd=3 path=/jobs (deleted)`, "queue /jobs"},

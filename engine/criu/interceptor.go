@@ -40,6 +40,8 @@ type interceptor struct {
 	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
 	detaches func()
 	root     int
+	// copiesPipe, if not nil, is called before CRIU's tee from one of its descriptors.
+	copiesPipe func(criu, fd int)
 	// scans, if not nil, is called before a PAGEMAP_SCAN or a pread is answered.
 	scans func()
 	// standIns says that a socket is replaced with its standIn, if it has one, when CRIU asks for its protocol.
@@ -130,6 +132,10 @@ func (s *interceptor) filter() (filter []unix.SockFilter) {
 			{Code: equal, K: unix.SO_PROTOCOL, Jf: 1},
 			{Code: end, K: unix.SECCOMP_RET_USER_NOTIF},
 		}...)
+	}
+	if s.copiesPipe != nil {
+		filter = append(filter, unix.SockFilter{Code: load, K: 0}, unix.SockFilter{Code: equal, K: unix.SYS_TEE, Jf: 1},
+			unix.SockFilter{Code: end, K: unix.SECCOMP_RET_USER_NOTIF})
 	}
 	if s.answer == nil {
 		return append(filter, unix.SockFilter{Code: end, K: unix.SECCOMP_RET_ALLOW})
@@ -260,6 +266,12 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	kernels := seccompResp{id: n.id, flags: seccompContinue}
 	if n.nr == unix.SYS_PTRACE {
 		s.detaches()
+		return kernels
+	}
+	if n.nr == unix.SYS_TEE {
+		if int(n.pid) == s.pid {
+			s.copiesPipe(s.pid, int(int32(n.args[0])))
+		}
 		return kernels
 	}
 	if n.nr == unix.SYS_GETDENTS64 {

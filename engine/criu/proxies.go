@@ -103,10 +103,11 @@ func (d *dump) filterLate() error {
 	idle := &hiddenMemory{} // it hides nothing
 	if d.hidden == nil {
 		d.interceptDetach(&idle.interceptor)
+		d.interceptPipes(&idle.interceptor)
 		idle.standIns = d.standIns
 	}
 	forProxies := d.proxies != nil && d.proxies.late && (d.hidden == nil || d.hidden.late == nil)
-	if !forProxies && idle.detaches == nil && !idle.standIns {
+	if !forProxies && idle.detaches == nil && !idle.standIns && idle.copiesPipe == nil {
 		return nil
 	}
 	var err error
