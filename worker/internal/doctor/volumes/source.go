@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"os"
@@ -10,11 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/files/access"
+	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/tree/cgroup"
@@ -117,10 +120,32 @@ func weigh(ctx context.Context, spec workload.Spec, owners access.IDs) (weights 
 			return nil
 		}
 		for _, member := range volumes.Members(v.Host) {
-			if err := filepath.WalkDir(member, add); err != nil {
+			if err := walkDeep(member, 0, add); err != nil {
 				return nil, 0, errs.Wrap(err, "add up volume %s", v.Host)
 			}
 		}
 	}
 	return weights, names, nil
+}
+
+// walkDeep is filepath.WalkDir for trees whose paths may be too long for the kernel. f then gets them through a descriptor.
+// above is the length of the path that top stands for.
+func walkDeep(top string, above int, f fs.WalkDirFunc) error {
+	const longest = unix.PathMax - unix.NAME_MAX - 2 // of a directory in which every name can be reached
+	return filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() || len(path) <= longest {
+			return f(path, d, err)
+		}
+		length := above + len(path) - len(top)
+		if length > mirror.MaxPath-unix.PathMax {
+			return errs.New(errs.Refused, "it has directories nested so deep that a path has over %d bytes", length).
+				WithNext("find them with `find VOLUME -mindepth 400 -prune`, and remove them or pack them into an archive")
+		}
+		dir, err := os.Open(path)
+		if err != nil {
+			return f(path, d, err)
+		}
+		defer dir.Close()
+		return cmp.Or(walkDeep(osfile.Path(dir)+"/", length, f), fs.SkipDir)
+	})
 }

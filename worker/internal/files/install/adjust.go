@@ -31,7 +31,7 @@ func (m *Merge) PlanAdjustments(p *Plan, all []inventory.Adjustment) {
 			continue
 		}
 		to := theirs.Attributes
-		to.Mtime, to.Atime, to.Extended = has.Mtime, has.Atime, maps.Clone(to.Extended)
+		to.Mtime, to.FarMtime, to.Atime, to.Extended = has.Mtime, has.FarMtime, has.Atime, maps.Clone(to.Extended)
 		for name, value := range to.Extended {
 			to.Extended[name] = bytes.Clone(value)
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/osfile"
 )
 
 // listing is what one look at a directory has found.
@@ -76,7 +77,7 @@ func (inv *Inventory) pollLocked(d *dir, names int) bool {
 
 // read marks a directory, and then looks at its entries. One that is gone is empty: its parent reports that.
 func (inv *Inventory) read(d *dir, rules *rules) (l listing, _ error) {
-	fd, err := unix.Open(inv.cfg.Root+d.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC|unix.O_NOATIME, 0)
+	fd, err := osfile.OpenDeep(unix.AT_FDCWD, inv.cfg.Root+d.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_NOATIME, 0)
 	if err != nil {
 		l.isMarked = true
 		return l, unlessGone(d.path, err)

@@ -58,7 +58,7 @@ func (v *volume) again(ctx context.Context) error {
 				continue
 			}
 			e := entry{path: n.names[0]}
-			if err := unix.Fstatat(int(v.dir.Fd()), e.path, &e.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+			if err := e.restat(v.dir); err != nil {
 				return &os.PathError{Op: "look at", Path: e.path, Err: err}
 			}
 			if err := v.leaf(ctx, &e); err != nil {

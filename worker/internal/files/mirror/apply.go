@@ -17,8 +17,8 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// maxPath bounds a path, as the kernel's PATH_MAX does.
-const maxPath = 4095
+// MaxPath bounds a path within a volume, so that it fits into a record however it is escaped.
+const MaxPath = 128 << 10
 
 // Copy identifies the volume that a pass is about to change.
 type Copy struct {
@@ -145,7 +145,7 @@ func (a *applier) change(s spot, r record) error {
 // spot opens the directory that a path is in.
 func (a *applier) spot(name string) (spot, error) {
 	top, _, _ := strings.Cut(name, "/")
-	if a.top.Dir == nil || !filepath.IsLocal(name) || len(name) > maxPath || path.Clean(name) != name || a.top.Skip(top) && !isKept(name) {
+	if a.top.Dir == nil || !filepath.IsLocal(name) || len(name) > MaxPath || path.Clean(name) != name || a.top.Skip(top) && !isKept(name) {
 		return spot{}, errs.New(errs.Invalid, "it is not a path below a volume")
 	}
 	return inParent(a.top.Dir, name, unix.RESOLVE_NO_XDEV)

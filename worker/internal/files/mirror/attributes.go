@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,6 +26,22 @@ type Attributes struct {
 	Device   uint64            `json:"device,omitempty"` // of a node
 	Link     string            `json:"link,omitempty"`
 	Extended map[string][]byte `json:"extended,omitempty"`
+	// FarMtime has the seconds of a time before 1678 or after 2262, for which Mtime has wrapped around.
+	FarMtime int64 `json:"far_mtime,omitempty"`
+}
+
+// attributesIn returns the attributes that all kinds of files have.
+func attributesIn(st *unix.Stat_t) *Attributes {
+	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
+	if unix.NsecToTimespec(a.Mtime) != st.Mtim {
+		a.FarMtime = st.Mtim.Sec
+	}
+	return a
+}
+
+// Modified returns the time of the last modification.
+func (a *Attributes) Modified() time.Time {
+	return time.Unix(a.FarMtime, a.Mtime-a.FarMtime*int64(time.Second)) // the product wraps around in the same way
 }
 
 // spot is a name in an open directory.
@@ -42,7 +59,7 @@ func (s spot) path() string {
 }
 
 func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
-	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
+	a := attributesIn(st)
 	var err error
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFCHR, unix.S_IFBLK:
@@ -63,7 +80,7 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 
 // attributesOfOpen returns the attributes of an open file, even if its name now refers to another file.
 func attributesOfOpen(f *os.File, st *unix.Stat_t) (*Attributes, error) {
-	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
+	a := attributesIn(st)
 	var err error
 	a.Extended, err = extendedOf(osfile.Path(f), unix.Listxattr, unix.Getxattr)
 	return a, err
@@ -131,7 +148,8 @@ func (a *Attributes) setOn(s spot) error {
 	if err := a.extend(s); err != nil {
 		return err
 	}
-	times := []unix.Timespec{unix.NsecToTimespec(a.Atime), unix.NsecToTimespec(a.Mtime)}
+	modified := a.Modified()
+	times := []unix.Timespec{unix.NsecToTimespec(a.Atime), {Sec: modified.Unix(), Nsec: int64(modified.Nanosecond())}}
 	if err := unix.UtimesNanoAt(s.dir, s.name, times, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return &fs.PathError{Op: "set the times of", Path: s.name, Err: err}
 	}

@@ -106,16 +106,7 @@ func damaged(format string, args ...any) error {
 
 // spotOf opens the directory that a name is in.
 func (c Checker) spotOf(n name) (spot, error) {
-	if at := n.path(); len(at) <= maxPath {
-		return inParent(c.Dir, at, 0)
-	}
-	above, err := c.spotOf(n.dir.names[0]) // with the volume's prefix, the path exceeds PATH_MAX
-	if err != nil {
-		return spot{}, err
-	}
-	defer above.close()
-	fd, err := unix.Openat(above.dir, above.name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	return spot{fd, n.base}, err
+	return inParent(c.Dir, n.path(), 0)
 }
 
 // open opens a file or directory by its first name.

@@ -74,7 +74,7 @@ func (f *fingerprint) entry(ctx context.Context, e *entry, depth Depth) error {
 	}
 	maps.DeleteFunc(a.Extended, func(name string, _ []byte) bool { return IsHostsLabel(name) })
 	d := described{Path: strconv.Quote(e.path), Mtime: time.Unix(0, a.Mtime).Unix(), Attributes: *a}
-	d.Atime, d.Link = 0, strconv.Quote(a.Link)
+	d.Atime, d.FarMtime, d.Link = 0, 0, strconv.Quote(a.Link)
 	regular := e.kind() == unix.S_IFREG
 	if regular {
 		d.Size = e.stat.Size

@@ -15,6 +15,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/filelock"
+	"drover/internal/linux/osfile"
 )
 
 // entry is a name that a scan has found. A directory comes twice: before what is in it, and after.
@@ -120,9 +121,7 @@ func vanished(err error) error {
 
 // reopen opens an entry's file through o. It returns no file if the entry was removed or replaced.
 func reopen(top *os.File, e *entry, o *filelock.Opener) (filelock.File, error) {
-	held, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
-	})
+	held, err := openBeneath(int(top.Fd()), e.path, unix.O_PATH|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return filelock.File{}, vanished(err)
 	}
@@ -142,11 +141,24 @@ func reopen(top *os.File, e *entry, o *filelock.Opener) (filelock.File, error) {
 	return f, nil
 }
 
+// restat reads an entry's present state.
+func (e *entry) restat(top *os.File) error {
+	fd, err := openBeneath(int(top.Fd()), e.path, unix.O_PATH|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return unix.Fstat(fd, &e.stat)
+}
+
+// openBeneath opens a path below a directory, and follows no link. how adds RESOLVE_* flags.
+func openBeneath(dir int, name string, flags, how uint64) (int, error) {
+	return osfile.OpenDeep(dir, name, flags, how|unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
+}
+
 // inParent opens an entry's parent directory, which the caller closes. how adds RESOLVE_* flags.
 func inParent(top *os.File, name string, how uint64) (spot, error) {
-	fd, err := unix.Openat2(int(top.Fd()), path.Dir(name), &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: how | unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
-	})
+	fd, err := openBeneath(int(top.Fd()), path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, how)
 	if err != nil {
 		return spot{}, &os.PathError{Op: "open the directory of", Path: name, Err: err}
 	}

@@ -36,7 +36,7 @@ func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume
 		if r.Do == doEnd {
 			break
 		}
-		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > maxPath || len(asked) == mostOfAll {
+		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > MaxPath || len(asked) == mostOfAll {
 			return 0, errs.New(errs.Invalid, "received an invalid file request")
 		}
 		asked = append(asked, record{Volume: r.Volume, Number: r.Number, Path: r.Path, Size: r.Size})
@@ -110,10 +110,7 @@ func (t *teller) tell(ctx context.Context, r record) (err error) {
 	if err := t.turnTo(r.Volume); err != nil || t.from == nil {
 		return err
 	}
-	fd, err := unix.Openat2(int(t.from.Fd()), r.Path, &unix.OpenHow{
-		Flags:   unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC | unix.O_NOATIME,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
-	})
+	fd, err := openBeneath(int(t.from.Fd()), r.Path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_NOATIME, unix.RESOLVE_NO_XDEV)
 	if err != nil {
 		return nil // there is no earlier version, or it is behind a link or a mount point
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -44,7 +43,7 @@ func modeText(mode uint32) string {
 
 func (l *list) Entry(e *repository.Entry) error {
 	f := workerapi.PointFile{Path: e.Path, Mode: modeText(e.Mode), UID: e.UID, GID: e.GID, Size: e.Size, Link: e.Link}
-	if at := time.Unix(0, e.Mtime).UTC(); e.Mtime != 0 {
+	if at := e.Modified().UTC(); e.Mtime != 0 {
 		f.Modified = at
 	}
 	if l.files = append(l.files, f); len(l.files) < pieceFiles {
@@ -89,7 +88,7 @@ func (a *archive) Entry(e *repository.Entry) error {
 	if err := a.Data(a.size, nil); err != nil {
 		return err
 	}
-	h := tar.Header{Format: tar.FormatPAX, Name: a.as, Mode: int64(e.Mode & 0o7777), Uid: e.UID, Gid: e.GID, ModTime: time.Unix(0, e.Mtime)}
+	h := tar.Header{Format: tar.FormatPAX, Name: a.as, Mode: int64(e.Mode & 0o7777), Uid: e.UID, Gid: e.GID, ModTime: e.Modified()}
 	if e.Path != a.top {
 		h.Name += "/" + strings.TrimPrefix(strings.TrimPrefix(e.Path, a.top), "/")
 	}
