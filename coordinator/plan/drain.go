@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -121,6 +122,12 @@ func (d *decision) mayBegin(item api.PlanResult) bool {
 		return item.State == waiting // gone, or moved by someone else: beginItem reports that
 	}
 	return item.State != moving && (item.State != failed || d.mayRetry(item) && !d.s.Now.Before(d.retryAt(item)))
+}
+
+// hasHostAgain reports whether a running drain has skipped an item for the silence of its host, which is over.
+func (d *decision) hasHostAgain(item api.PlanResult) bool {
+	return d.isDrain() && d.plan.State == api.PlanRunning && item.State == skipped &&
+		reason.Find(item.Reasons, reason.HostSilent).Code != "" && gone(d.workload(item.Workload)).Code == ""
 }
 
 // mayRetry says whether a failed item of a drain has another attempt.

@@ -100,3 +100,12 @@ func TestADryRunSaysWhereEverythingWouldGo(t *testing.T) {
 		t.Errorf("d cannot move, but the reason is %q", why)
 	}
 }
+
+func TestWhatADrainHasSkippedForItsHostsSilenceWaitsAgain(t *testing.T) {
+	p := with(draining("a beta moving from alpha m-0", "b anywhere"), func(p *api.Plan) { p.Spec.Parallel = 1 })
+	w := newWorld().on("alpha", "a", "b").move("p", "a", "alpha", "beta", migration.Copying)
+	p.Items[1] = (&decision{}).withState(p.Items[1], skipped, reason.New(reason.HostSilent, "host alpha does not answer"))
+	if got := decided(p, w.State).Items[1].State; got != waiting {
+		t.Errorf("it is %s", got)
+	}
+}

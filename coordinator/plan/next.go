@@ -138,6 +138,9 @@ func (d *decision) settle() {
 			item.State, item.Reason, item.Reasons = moving, "", nil
 			d.mark(i, item)
 		}
+		if d.hasHostAgain(item) {
+			d.mark(i, d.withState(item, waiting, reason.Reason{}))
+		}
 		if item.State != moving {
 			continue
 		}

@@ -192,6 +192,6 @@ func planForecast(w io.Writer, f api.PlanForecast, items []api.PlanResult) {
 	}
 	Fact(w, "pause", fmt.Sprintf("the longest is %s, of %s: %s", Span(f.Pause), f.PauseOf, from))
 	if f.Assumed > 0 {
-		Fact(w, "note", "no move has measured a link yet: "+rateOf(float64(f.Assumed))+" is assumed")
+		Fact(w, "note", "no host has sent enough yet for its link to be measured: "+rateOf(float64(f.Assumed))+" is assumed")
 	}
 }
