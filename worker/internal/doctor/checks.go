@@ -77,6 +77,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	}
 	descriptors.CheckWatches(tree)
 	in.files.CheckDatabases()
+	files.CheckInodes(tree)
 	memory.Measure(tree)
 	memory.CheckReservations(tree)
 	descriptors.CheckTailCommands(tree)

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"sync"
 
+	"drover/internal/errs"
 	"drover/worker/internal/network/heldoutput"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/inodes"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -95,6 +97,10 @@ func (ou *Outputs) Hold(ctx context.Context, name string, hold bool) error {
 	if hold {
 		if err := e.Record().Spec.MayHoldOutput(); err != nil {
 			return err
+		}
+		if harm := inodes.Harm(e.Record().Pids()); harm != "" {
+			return errs.New(errs.Refused, "a failover cannot keep the connections of service %s: %s", name, harm).
+				WithNext("protect it without --hold-output")
 		}
 		if err := heldoutput.Probe(); err != nil {
 			return err
