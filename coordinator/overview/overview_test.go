@@ -18,7 +18,7 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 		"error error": {
 			reason.FailoverBlocked, reason.WorkloadCrashed, reason.ServiceDown, reason.VolumeMissing, reason.ServerElsewhere,
 			reason.WorkloadLost, reason.WorkloadFenced, reason.OutputBlocked, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
-			reason.RecordBehind, reason.DiskFull,
+			reason.RecordBehind, reason.DiskFull, reason.ArrivalFaulty,
 			reason.WaitsForLeader, reason.WaitsForDecision,
 		},
 		"warning warning": {reason.PointsLate, reason.NoHostForPoints, reason.WaitsForMajority, "of-a-later-release"},

@@ -24,6 +24,7 @@ func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	for i := range hb.Sessions {
 		hb.Sessions[i].HoldBroken = time.Time{}
 		hb.Sessions[i].Unchanged = false
+		hb.Sessions[i].NotLive = false
 		hb.Sessions[i].Files = ""
 	}
 	return hb

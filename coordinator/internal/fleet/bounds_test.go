@@ -27,9 +27,10 @@ func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said[3].Code, said[4].Code, said[5].Code = reason.ServiceDown, reason.ServiceStopped, reason.DiskFull
 	said[6].Code, said[7].Code = reason.VolumeMissing, reason.MountPending
 	said[8].Code, said[9].Code = reason.KeeperTooOld, reason.ServerElsewhere
+	said[10].Code = reason.ArrivalFaulty
 	got := boundProblems(said)
-	if !reflect.DeepEqual(got[6:10], said[6:10]) {
-		t.Errorf("the problems of volumes, a keeper and a client became %+v", got[6:10])
+	if !reflect.DeepEqual(got[6:11], said[6:11]) {
+		t.Errorf("the problems of volumes, a keeper, a client and an arrival became %+v", got[6:11])
 	}
 	if !reflect.DeepEqual(got[3:6], said[3:6]) {
 		t.Errorf("the problems of a project and a disk became %+v", got[3:6])

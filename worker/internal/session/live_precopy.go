@@ -51,7 +51,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 	ready, recordsDue := false, c.s.req.Spec.IsContainer()
 	for state := (cutover.State{}); ; {
 		priority := c.priority.ordinary()
-		if !ready && state.Closes(c.limits, c.rounds) || c.grant.isGiven() && !c.limits.Strict {
+		if !ready && state.Closes(c.limits, c.rounds) || c.grant.isGiven() {
 			priority = pace.Closing
 		}
 		if !recordsDue && (priority != pace.Closing || c.forecaster.due.IsZero()) { // a container's restore begins with its records
