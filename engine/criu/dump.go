@@ -181,6 +181,7 @@ func (d *dump) intercept(req engine.DumpRequest, prepare []func() error) ([]func
 		return prepare, nil
 	}
 	d.interceptDetach(&d.hidden.interceptor)
+	d.interceptPipes(&d.hidden.interceptor)
 	d.hidden.standIns = d.standIns
 	if req.Lazy {
 		d.tasks = d.newHiddenTasks(req)

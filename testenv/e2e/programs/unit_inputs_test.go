@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 )
@@ -48,12 +49,13 @@ func TestAUnitKeepsItsCredentialsAndItsSocket(t *testing.T) {
 	t.Log("a take-over that fails is a problem until it succeeds")
 	const lacking = "/run/systemd/system/word1.0.service.d/lacking.conf"
 	on(t, s.Beta, "mkdir -p $(dirname "+lacking+"); printf '[Service]\\nLoadCredential=other:/run/none\\n' >"+lacking)
-	s.Move(t, "word", "beta")
+	failsAs(t, s, errs.Failed, []string{"word has arrived", "does not supervise it"}, "migrate", "word", "--to", "beta")
 	if problem := s.AwaitProblem(t, reason.RepairFailed, "beta"); !strings.Contains(problem.Text, "supervision of service word") {
 		t.Errorf("the problem is %q", problem.Text)
 	}
 	on(t, s.Beta, "rm "+lacking)
 	s.AwaitNoProblem(t, reason.RepairFailed, "beta")
+	s.AwaitNoProblem(t, reason.ArrivalFaulty, "beta")
 	soon(t, s.Beta, asksWord+" | grep -x '"+answer+"'")
 
 	t.Log("its job has its credential and its handler")

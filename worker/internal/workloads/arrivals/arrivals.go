@@ -124,7 +124,8 @@ func fault(r records.Record, what string) reason.Reason {
 
 // managerFaults reports a service that its manager does not supervise.
 func managerFaults(ctx context.Context, r records.Record) ([]reason.Reason, error) {
-	if r.Service.Name == "" || r.Service.Disarmed && !r.Service.Returns { // it has none, or is being dumped
+	mayLackUnit := slices.Contains(r.Spec.Accepted, "unit:"+r.Service.Name) && !r.Service.Returns
+	if r.Service.Name == "" || mayLackUnit {
 		return nil, nil
 	}
 	now, err := r.Service.Now(ctx)
@@ -133,7 +134,7 @@ func managerFaults(ctx context.Context, r records.Record) ([]reason.Reason, erro
 	}
 	return []reason.Reason{
 		fault(r, r.Service.String()+" does not supervise it, so nothing would restart it").
-			WithCommand("the host's log says why: journalctl -u drover-worker; drover restart %s gives it to its manager", r.Spec.Name),
+			WithCommand("see on its host why: journalctl -u drover-worker; if that is intended: drover continue %s", r.Spec.Name),
 	}, nil
 }
 
