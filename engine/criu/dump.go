@@ -66,6 +66,9 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err := mayDump(req.Tree); err != nil {
 		return nil, err
 	}
+	if err := checkTaskState(req.Tree); err != nil {
+		return nil, err
+	}
 	if err := d.engine.makeInjectionSites(ctx, req.Tree); err != nil {
 		return nil, err
 	}

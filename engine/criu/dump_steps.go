@@ -16,6 +16,7 @@ import (
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/taskstate"
 )
 
 // dumpSteps is what drover does while CRIU dumps a tree. CRIU stops at three points, sends a notification and waits for
@@ -29,6 +30,8 @@ type dumpSteps struct {
 	thaw          func() error // ends the cgroup freeze of beforeStop, if there was one; idempotent
 	awaitAtFreeze func() error // waits for req.AtFreeze, if it was started; idempotent
 	surveyed      chan survey  // gets the result of the survey that afterStop starts
+
+	taskState func() ([]taskstate.Process, error) // waits for the reading that afterStop starts; nil before
 }
 
 // toHold runs the dump up to its hold. On failure it leaves the tree running. The context progressing ends if CRIU stalls.
@@ -41,6 +44,7 @@ func (d *dump) toHold(ctx, progressing context.Context, opts *rpc.CriuOpts, req 
 		cancel()
 		d.files.wait()
 		d.tasks.wait()
+		_ = s.refusedState()  // nothing may read the tree afterwards
 		_ = s.awaitAtFreeze() // afterImages has reported its error, or the dump has failed before
 	}()
 	defer freezer.EndDump(d.tree.Cgroup)
@@ -55,7 +59,20 @@ func (d *dump) toHold(ctx, progressing context.Context, opts *rpc.CriuOpts, req 
 	case refused != nil:
 		return d.giveUp(refused)
 	}
-	return d.giveUp(d.explainFailure(progressing, resp, err))
+	failed := d.explainFailure(progressing, resp, err)
+	return d.giveUp(cmp.Or(s.refusedState(), failed))
+}
+
+// refusedState returns the refusal of the tree's tasks, if they were read. It says better than CRIU's log why CRIU has
+// failed on them.
+func (s *dumpSteps) refusedState() error {
+	if s.taskState == nil {
+		return nil
+	}
+	if _, err := s.taskState(); errors.Is(err, engine.ErrMoment) {
+		return err
+	}
+	return nil
 }
 
 // notified runs the step for one of CRIU's notifications. ok lets CRIU continue, and hold leaves it waiting for the
@@ -216,7 +233,7 @@ func (s *dumpSteps) prepareNamespaces() (err error) {
 }
 
 // startConcurrentWork starts what runs while CRIU writes the images: the scan of the memory and the descriptors that
-// are hidden from CRIU, the survey of open files, and the caller's AtFreeze.
+// are hidden from CRIU, the survey of open files, the state of the tasks, and the caller's AtFreeze.
 func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 	d := s.d
 	if d.hidden != nil {
@@ -234,6 +251,7 @@ func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 		mayRead = s.awaitAtFreeze
 	}
 	d.startHidingFiles(mayRead, nil, nil)
+	s.taskState = d.startReadingTaskState()
 	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files, d.tasks) }()
 }
 
@@ -298,6 +316,13 @@ func (s *dumpSteps) addOmittedState(images string) error {
 		}
 	}
 	if err := amendImages(d.tree, images, <-s.surveyed, s.req.Options); err != nil {
+		return err
+	}
+	tasks, err := s.taskState()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(d.saveTaskState(images, tasks), saveThreadOwners(d.tree.Pid, images)); err != nil {
 		return err
 	}
 	if err := d.messages.describe(d.engine, images); err != nil {

@@ -53,7 +53,7 @@ type Engine struct {
 	unplain  sync.Map // of engine.Tree; see withoutHiding
 	faulting sync.Map // of engine.Tree; see faults.go
 	records  sync.Map // sqliteRecords, by engine.Tree
-	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
+	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree; only on a host that cannot read tasks
 }
 
 var _ engine.Engine = (*Engine)(nil)

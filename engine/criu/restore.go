@@ -385,6 +385,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	if err := r.memory.create(ctx, r.s.cmd.Process.Pid); err != nil {
 		return errors.Join(err, r.sweep(context.WithoutCancel(ctx)))
 	}
+	correctProtections, awaitSearch := r.findMisprotected()
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-restore":
@@ -399,6 +400,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
+				unfinished = correctProtections(ctx) // before the clones inherit them
+			}
+			if unfinished == nil {
 				unfinished = r.clone(ctx)
 			}
 			if unfinished == nil {
@@ -416,6 +420,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			if unfinished == nil {
 				unfinished = r.disarm(ctx)
 			}
+			if unfinished == nil {
+				unfinished = errors.Join(restoreThreadOwners(r.pid, osfile.Path(r.s.images, ".")), r.setTaskState(ctx))
+			}
 			return false, unfinished == nil
 		}
 		return true, false
@@ -425,6 +432,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		r.planHandover()
 		return nil
 	}
+	awaitSearch()
 	_ = r.showClones()                                       // the restore has failed anyway
 	if errors.Is(err, engine.ErrLost) && unfinished == nil { // a tracer that fails kills CRIU
 		unfinished = unconfined(r.confiner.awaitTracer(ctx))

@@ -21,6 +21,7 @@ import (
 	"drover/internal/linux/image"
 	"drover/internal/linux/mqueue"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/taskstate"
 )
 
 // CRIU cannot rebuild the sandbox of a hardened service. So it works inside: in the tree's own for a dump, and in one
@@ -57,6 +58,7 @@ func withPidfd(pid int, f func(pid, pidfd int) error) error {
 // sandbox. It adds the files that CRIU would not find there to opts.
 func (e *Engine) confine(ctx context.Context, s *swrk, t engine.Tree, o engine.Options, opts *rpc.CriuOpts) (c image.Confinement, err error) {
 	known, asked := e.denied.Load(t)
+	asked = asked || taskstate.Available() == nil // see saveTaskState
 	if c.DenyWriteExec, _ = known.(int); !o.FromInside() && (asked || !o.Service || e.injector == nil || !inject.Supported) {
 		return c, nil
 	}

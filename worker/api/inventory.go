@@ -159,12 +159,17 @@ func (i Inventory) Memory() workload.Memory {
 	return workload.Memory{Distinct: cmp.Or(i.Distinct, i.RSS), Apart: i.RSS}
 }
 
-// Kinds of memory in Inventory.Needs.
+// Kinds of memory and other state in Inventory.Needs.
 const (
 	Droppable       = "droppable"         // mmap's MAP_DROPPABLE
 	Guarded         = "guarded"           // madvise's MADV_GUARD_INSTALL
 	ExecSealed      = "exec-sealed"       // a memfd with F_SEAL_EXEC
 	WriteExecDenied = "write-exec-denied" // prctl's PR_SET_MDWE
+	Merged          = "merged"            // prctl's PR_SET_MEMORY_MERGE
+	Sealed          = "sealed"            // mseal
+
+	LimitedSpeculation = "limited-speculation" // prctl's PR_SET_SPECULATION_CTRL
+	TaskState          = "task-state"          // any state of package taskstate, which a host of protocol.Previous loses
 )
 
 // Ring begins the entry of Inventory.Needs for an io_uring. The rest describes the source's, as an iouring.Kernel.

@@ -36,6 +36,10 @@ func (p workerClient) understood(ctx context.Context, inv workerapi.Inventory) (
 		return inv, errs.New(errs.Refused, "host %s runs an older release of drover, which cannot restore the io_uring of %s", p.host, inv.Workload).
 			WithNext("upgrade drover on %s: its services run on meanwhile", p.host)
 	}
+	if slices.Contains(inv.Needs, workerapi.TaskState) {
+		return inv, errs.New(errs.Refused, "host %s runs an older release of drover, which would lose the protection keys or similar state of %s", p.host, inv.Workload).
+			WithNext("upgrade drover on %s: its services run on meanwhile", p.host)
+	}
 	return inventoryForPrevious(inv), nil
 }
 

@@ -88,3 +88,13 @@ func (t *thread) setVectors(from, scratch []byte) error {
 	binary.LittleEndian.PutUint64(header, binary.LittleEndian.Uint64(header)|1<<keysBit)
 	return t.vectors(unix.PTRACE_SETREGSET, scratch)
 }
+
+// keepKeyRights reads the thread's rights to protection keys, with its other extended registers. putBack writes them.
+func (t *thread) keepKeyRights() (putBack func() error, err error) {
+	const keysBit = 9
+	if xsave.Here().Components[keysBit].Size == 0 {
+		return func() error { return nil }, nil
+	}
+	area := make([]byte, xsave.Here().Size)
+	return func() error { return t.vectors(unix.PTRACE_SETREGSET, area) }, t.vectors(unix.PTRACE_GETREGSET, area)
+}

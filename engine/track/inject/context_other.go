@@ -10,3 +10,7 @@ func (*registers) park(uint64, uint64) {}
 
 func (*thread) context() (image.Context, error) { return image.Context{}, ErrMachine }
 func (*thread) setVectors(_, _ []byte) error    { return ErrMachine }
+
+func (*thread) keepKeyRights() (putBack func() error, err error) {
+	return func() error { return nil }, nil
+}

@@ -112,6 +112,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		err = disarm(r.Pid, pidfd)
 	case r.Rings:
 		err = installRings(r.Pid, pidfd)
+	case r.TaskState:
+		err = setTaskState(pidfd)
 	case r.HideBacklog:
 		err = startHidingBacklog(r.Pid, pidfd)
 	case r.Install:

@@ -58,6 +58,8 @@ type (
 		Offer      bool `json:"offer,omitempty"`  // comes with a file that has a list of pids
 		Disarm     bool `json:"disarm,omitempty"` // comes with one that has a list of epoll files
 		Rings      bool `json:"rings,omitempty"`  // comes with one that has a list of RingOrder
+		// TaskState comes with a file that has a list of TaskState, in place of the pidfd.
+		TaskState bool `json:"task_state,omitempty"`
 		// HideBacklog comes with a file that has a list of inodes, in place of the pidfd.
 		HideBacklog bool `json:"hide_backlog,omitempty"`
 		// The first step of Hidden comes with a file that has a hiding, in place of the pidfd. HideClones comes with one that has a

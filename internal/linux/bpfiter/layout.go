@@ -36,6 +36,7 @@ type Object struct {
 	layout  *Layout
 	parent  *Object
 	pointer int32          // the offset in parent of the pointer to this object
+	tagged  bool           // the two lowest bits of that pointer are flags
 	words   map[int32]*int // for each wanted 8 bytes of the struct, their index in a Record; Load sets it
 }
 
@@ -56,6 +57,9 @@ func (l *Layout) Offset(structure, name string) uint64 {
 	return uint64(l.types.Offset(structure, name))
 }
 
+// Size returns the size of a struct, in bytes.
+func (l *Layout) Size(structure string) uint64 { return uint64(l.types.Size(structure)) }
+
 // Has reports whether a struct has a field.
 func (l *Layout) Has(structure, name string) bool {
 	_, _, has := l.types.Bits(structure, name)
@@ -63,7 +67,7 @@ func (l *Layout) Has(structure, name string) bool {
 }
 
 func (l *Layout) add(parent *Object, pointer int32) *Object {
-	o := &Object{l, parent, pointer, map[int32]*int{}}
+	o := &Object{layout: l, parent: parent, pointer: pointer, words: map[int32]*int{}}
 	l.objects = append(l.objects, o)
 	return o
 }
@@ -76,6 +80,13 @@ func (o *Object) Follow(structure, name string) *Object {
 
 // Has is like Layout.Has.
 func (o *Object) Has(structure, name string) bool { return o.layout.Has(structure, name) }
+
+// FollowTagged is like Follow for an element of an array of pointers, whose two lowest bits are flags.
+func (o *Object) FollowTagged(structure, name string, index int32) *Object {
+	next := o.layout.add(o, o.layout.types.Offset(structure, name)+8*index)
+	next.tagged = true
+	return next
+}
 
 // Field is a number in a Record. The zero Field is always 0.
 type Field struct {
@@ -110,6 +121,9 @@ func (o *Object) Optional(structure string, names ...string) Field {
 	}
 	return Field{}
 }
+
+// Word asks for the 8 bytes at an offset that is a multiple of 8, where the kernel's types name no field.
+func (o *Object) Word(offset uint64) Field { return o.bits(uint32(8*offset), 64) }
 
 // Pair asks for a field of 16 bytes, and returns its halves.
 func (o *Object) Pair(structure, name string) [2]Field {

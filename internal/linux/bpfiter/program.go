@@ -47,6 +47,9 @@ func (l *Layout) record() (code asm.Instructions, words int) {
 			code = append(code, asm.LoadMem(asm.R0, asm.RFP, address(o.parent), asm.DWord))
 			code = append(code, kerneltypes.Copy(asm.R0, o.pointer, 8, address(o))...)
 		}
+		if o.tagged {
+			code = append(code, asm.LoadMem(asm.R0, asm.RFP, address(o), asm.DWord), asm.And.Imm(asm.R0, -4), asm.StoreMem(asm.RFP, address(o), asm.R0, asm.DWord))
+		}
 		var spans []span
 		spans, words = o.spans(words)
 		for _, s := range spans {

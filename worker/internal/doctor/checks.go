@@ -67,10 +67,13 @@ func (in *inspection) checkDump(caps uint64) (engine.Options, []workerapi.Findin
 // this host's workloads.
 func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Status, here []workload.Status) error {
 	tree := in.tree
+	if err := processes.InspectTaskState(tree); err != nil {
+		return errs.Wrap(err, "look at service %s", w.Name)
+	}
 	if err := in.confirmBlockers(ctx); err != nil {
 		return err
 	}
-	watched := keeper.Tree{Spec: w.Spec, State: w.State, OutputHeld: w.OutputHeld}
+	watched := keeper.Tree{Spec: w.Spec, State: w.State, OutputHeld: w.OutputHeld, HasTaskState: slices.Contains(tree.Inv.Needs, workerapi.TaskState)}
 	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, watched); err != nil {
 		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
 		tree.Findings.OnlyLive() // for a leader of protocol.Previous, which does not know this check
@@ -150,6 +153,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.machine.CheckVersions(f, inv)
 	descriptors.CheckRingsOnTarget(f, inv)
 	dst.machine.CheckCPU(f, inv)
+	dst.processes.CheckSpeculation(f, inv)
 	memory.CheckFree(f, inv, dst.machine.Facts)
 	dst.volumes.CheckDisks(f, inv)
 	dst.files.CheckRoot(f, inv)

@@ -5,6 +5,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 )
 
 // oldestCapable is the greeting's format of release 0.4.0. An older keeper only watches its tree and ends the hold that it
@@ -25,12 +26,18 @@ func errTooOld(name string) error {
 // IsTooOld reports whether the keeper is too old to dump its tree. It only reads the keeper's greeting. Without a keeper
 // it fails with errs.Unavailable.
 func (c *Client) IsTooOld(ctx context.Context) (bool, error) {
+	format, err := c.Format(ctx)
+	return err == nil && format < oldestCapable, err
+}
+
+// Format returns the protocol of the keeper's release.
+func (c *Client) Format(ctx context.Context) (int, error) {
 	conn, g, err := c.connect(ctx)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	conn.Close()
-	return g.Format < oldestCapable, nil
+	return g.Format, nil
 }
 
 // Tree is what decides whether a workload's keeper may be replaced.
@@ -38,6 +45,8 @@ type Tree struct {
 	Spec       workload.Spec
 	State      workload.State
 	OutputHeld bool
+	// HasTaskState says that it has state which a keeper of protocol.Previous leaves out of its dumps.
+	HasTaskState bool
 }
 
 // AllowsNewKeeper reports whether the worker may give the tree a new keeper at any time.
@@ -52,14 +61,21 @@ func (t Tree) AllowsNewKeeper() bool {
 	return !t.Spec.Traits().Sandboxed || t.OutputHeld
 }
 
+// GetsNewestKeeper reports whether the worker replaces a keeper of any earlier release before a dump. It does so wherever
+// that costs nothing, because such a keeper saves less of the tree's state.
+func (t Tree) GetsNewestKeeper() bool { return t.AllowsNewKeeper() && !t.Spec.Traits().Sandboxed }
+
 // MayDump refuses a live move, a checkpoint or a restore point of a workload whose keeper is too old and will not be
 // replaced before the dump.
 func (c *Client) MayDump(ctx context.Context, t Tree) error {
-	if t.AllowsNewKeeper() {
-		return nil
-	}
-	if tooOld, _ := c.IsTooOld(ctx); tooOld { // a dump starts a keeper that is missing
+	format, err := c.Format(ctx)
+	switch {
+	case err != nil: // a dump starts a keeper that is missing
+	case format < oldestCapable && !t.AllowsNewKeeper():
 		return errTooOld(t.Spec.Name)
+	case format == protocol.Previous && t.HasTaskState && !t.GetsNewestKeeper():
+		return errs.New(errs.Refused, "the keeper of service %s is of release 0.4.0, and would lose its protection keys or similar state", t.Spec.Name).
+			WithNext("drover restart %s", t.Spec.Name)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/owned"
+	"drover/internal/linux/taskstate"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -47,6 +48,8 @@ const (
 	linksFormat = 8
 	// localFormat is that of a workload that needs local files of its host, which such a host would not bring.
 	localFormat = 9
+	// stateFormat is that of a dump with images of package taskstate, which such a host would ignore.
+	stateFormat = 10
 )
 
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
@@ -159,6 +162,9 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 		if err != nil {
 			return "", 0, err
 		}
+		if e.Name() == taskstate.Image || e.Name() == taskstate.OwnersImage {
+			m.Format = max(m.Format, stateFormat)
+		}
 		m.Files = append(m.Files, f)
 		size += f.Size
 	}
@@ -259,7 +265,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > localFormat:
+	case err == nil && m.Format > stateFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || !m.fitsItsFormat() || len(m.Files) > maxImages || !m.copiesFit():

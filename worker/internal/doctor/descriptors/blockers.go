@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/taskstate"
 	"drover/worker/internal/doctor/base"
 )
 
@@ -30,7 +31,8 @@ var (
 		Detail: "has a pipe in packet mode (O_DIRECT), which CRIU cannot dump",
 		Fix:    "try again when it has closed that pipe, or move it with --mode cold",
 	}
-	PathOnly = &base.Blocker{
+	ThreadFile = &base.Blocker{Check: "descriptors", Detail: taskstate.ThreadFile.Detail, Fix: taskstate.ThreadFile.Fix}
+	PathOnly   = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has an O_PATH descriptor that CRIU cannot restore, of ",
 		Fix:    "try again when it has closed that descriptor, or move it with --mode cold",
@@ -52,6 +54,18 @@ func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) 
 	tree.Suspects.Add(PathOnly, p.Owns(path), func() bool {
 		now, _ := os.Readlink(link)
 		return now == path && base.FlagsIn(base.FDInfo(p.Pid, filepath.Base(link)))&unix.O_PATH != 0
+	})
+	return true
+}
+
+// SuspectThreadFile adds a suspect, and returns true, for a descriptor of a file in a thread's directory of /proc.
+func SuspectThreadFile(tree *base.Tree, p *base.Process, link, path string) bool {
+	if !taskstate.IsThreadFile(p.Pid, path) {
+		return false
+	}
+	tree.Suspects.Add(ThreadFile, p.Owns(path), func() bool {
+		now, _ := os.Readlink(link)
+		return now == path
 	})
 	return true
 }

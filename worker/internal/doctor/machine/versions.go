@@ -19,6 +19,8 @@ var neededSince = []struct {
 	{5, 13, "restartable sequences that can be restored, which every program with glibc 2.35 or later uses", ""},
 	{6, 3, "memfds that are sealed against execution (MFD_NOEXEC_SEAL), which the service has", workerapi.ExecSealed},
 	{6, 3, "PR_SET_MDWE, by which the service has MemoryDenyWriteExecute=", workerapi.WriteExecDenied},
+	{6, 4, "PR_SET_MEMORY_MERGE, by which the service has MemoryKSM=", workerapi.Merged},
+	{6, 10, "sealed mappings (mseal), which the service has", workerapi.Sealed},
 	{6, 11, "memory that may be dropped (MAP_DROPPABLE), which the service has: glibc 2.41 and later keep random numbers there", workerapi.Droppable},
 	{6, 13, "guard pages without a mapping of their own (MADV_GUARD_INSTALL), which the service has: glibc 2.42 and later put them below the stacks of threads",
 		workerapi.Guarded},

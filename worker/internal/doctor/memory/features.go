@@ -22,7 +22,7 @@ const MostWalked = 4 << 30
 // processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
 // scan is assumed to use all.
 func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
-	if DeniesWriteExec(tree) {
+	if DeniesWriteExec(tree) && !slices.Contains(tree.Inv.Needs, workerapi.WriteExecDenied) {
 		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.WriteExecDenied)
 	}
 	procs := slices.SortedFunc(slices.Values(tree.Procs), func(a, b base.Process) int { return cmp.Compare(a.RSS, b.RSS) })

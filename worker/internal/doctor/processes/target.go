@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"drover/internal/linux/taskstate"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/tree/pids"
@@ -14,10 +15,11 @@ type Target struct {
 	TakenPids map[int]string // the tree's pids that are in use here, with the name of the process that has each
 	Users     map[int]bool   // the uids in the /etc/passwd that the tree would see here
 
-	givesPids    bool // a new pid namespace could give the tree all of its pids
-	freePidsFrom int  // a pid that is followed by many free ones
-	resources    resources
-	accounts     hostAccounts
+	givesPids        bool // a new pid namespace could give the tree all of its pids
+	freePidsFrom     int  // a pid that is followed by many free ones
+	resources        resources
+	alwaysSpeculates bool // a thread cannot turn speculation off here, and the processor needs that
+	accounts         hostAccounts
 }
 
 // InspectTarget reads this host's pids, users and cgroup controllers.
@@ -28,6 +30,7 @@ func InspectTarget(inv workerapi.Inventory) (Target, error) {
 	}
 	dst.inspectUsers(inv)
 	dst.resources, dst.accounts = readResources(), readAccounts()
+	dst.alwaysSpeculates = !taskstate.LimitsSpeculation()
 	return dst, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
@@ -114,11 +115,15 @@ func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 	return errs.Wrap(ks.change(ctx, e, r), "give service %s a keeper of this release", e.Name)
 }
 
-// isOutdated reports whether r's keeper is too old to dump. A unit's also counts if it runs another program than the
+// isOutdated reports whether r's keeper is too old to dump, or to dump all state. A unit's also counts if it runs another program than the
 // worker, because it may not know the unit's sandbox. A missing keeper does not count: the dump starts one.
 func (ks *Keepers) isOutdated(ctx context.Context, r records.Record) bool {
 	k := ks.Here.Keeper(r.Spec.Name)
 	if isUnit := r.Place.Foreign && r.Service.Name != "" && !r.Spec.IsContainer(); !isUnit {
+		if r.Watched().GetsNewestKeeper() {
+			format, err := k.Format(ctx)
+			return err == nil && format < protocol.Current
+		}
 		tooOld, _ := k.IsTooOld(ctx)
 		return tooOld
 	}

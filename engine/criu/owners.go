@@ -1,0 +1,65 @@
+package criu
+
+import (
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/taskstate"
+)
+
+// saveThreadOwners moves the owners of files that are threads from CRIU's images into taskstate.OwnersImage. It refuses an
+// open file in a thread's directory of /proc.
+func saveThreadOwners(root int, images string) error {
+	owners, odd, err := image.TakeThreadOwners(images, func(path string) bool { return taskstate.IsThreadFile(root, path) })
+	if err != nil {
+		return err
+	}
+	if cause := taskstate.ThreadFile; len(odd) > 0 {
+		return errs.New(errs.Refused, "dump pid %d: a process %s%s: %w", root, cause.Detail, odd[0], engine.ErrMoment).WithNext("%s", cause.Fix)
+	}
+	return saveList(images, taskstate.OwnersImage, owners)
+}
+
+// restoreThreadOwners gives the files of a rebuilt tree the owners that saveThreadOwners has taken.
+func restoreThreadOwners(root int, images string) error {
+	owners, err := loadList[image.ThreadOwner](images, taskstate.OwnersImage)
+	if err != nil || len(owners) == 0 {
+		return err
+	}
+	onHost := map[int]int{}
+	for _, t := range stoppedThreads(proc.Below(root)) {
+		onHost[t.innerTid] = t.tid
+	}
+	m, err := membersOf(root, images)
+	for _, o := range owners {
+		err = errors.Join(err, m.with(o.File, func(fd int) error { return setOwner(fd, onHost[o.Tid], o) }))
+	}
+	return errs.WrapAs(errs.Failed, err, "restore: give its files their owners")
+}
+
+// setOwner makes a thread the owner of a file. The kernel notes the caller's user ids, so a thread that has those of the
+// source makes the call.
+func setOwner(fd, tid int, o image.ThreadOwner) error {
+	if tid == 0 {
+		return fmt.Errorf("its owner, thread %d, is not in the service", o.Tid)
+	}
+	return onDoomedThread([]func() error{func() error {
+		const unchanged = ^uintptr(0)
+		owner := struct{ kind, tid int32 }{0, int32(tid)}                                          // F_OWNER_TID
+		_, _, e := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(o.UID), uintptr(o.EUID), unchanged) // unix.Setresuid changes all threads
+		if e == 0 {
+			_, _, e = unix.Syscall(unix.SYS_FCNTL, uintptr(fd), unix.F_SETOWN_EX, uintptr(unsafe.Pointer(&owner)))
+		}
+		if e != 0 {
+			return fmt.Errorf("make thread %d its owner: %w", o.Tid, e)
+		}
+		return nil
+	}})
+}
