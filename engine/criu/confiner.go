@@ -42,14 +42,6 @@ type confiner struct {
 	useImages func(*rpc.CriuOpts)
 }
 
-// ownKeyring gives the calling thread a new session keyring, unless the kernel has no keys.
-func ownKeyring() error {
-	if _, _, e := unix.Syscall(unix.SYS_KEYCTL, unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0); e != 0 && e != unix.ENOSYS {
-		return fmt.Errorf("make a session keyring: %w", e)
-	}
-	return nil
-}
-
 var errPlaceholderGone = errors.New("the process that holds its sandbox has ended")
 
 // begin prepares what needs no images. It moves CRIU into the placeholder's namespaces, or else into the mount

@@ -21,6 +21,7 @@ import (
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
+	"drover/internal/linux/taskstate"
 	"drover/internal/model/migration"
 )
 
@@ -156,15 +157,12 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 		files = append(files, given[key])
 	}
 	r := &restore{engine: e, cgroup: req.Cgroup, blank: blank, confiner: confiner{engine: e}}
-	var prepare []func() error
+	prepare := []func() error{taskstate.OwnKeyring}
 	if init := req.Inherit[engine.Init]; init != nil {
 		prepare = append(prepare, enterPids(pidOf(init)))
 	}
 	if req.Options.OwnIPC {
 		prepare = append(prepare, leaveIPC)
-	}
-	if req.Options.Service {
-		prepare = append(prepare, ownKeyring)
 	}
 	if ns := inherited(req.Inherit); ns != nil {
 		prepare = append(prepare, enter(ns))

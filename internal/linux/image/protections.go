@@ -1,6 +1,12 @@
 package image
 
-import "golang.org/x/sys/unix"
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
 
 // Protected is a mapping with its PROT_ bits.
 type Protected struct {
@@ -12,18 +18,24 @@ type Protected struct {
 // addresses of one in the parent, CRIU lets the child inherit that. It then leaves a writable one with the parent's
 // protection and PROT_WRITE (premap_private_vma in criu/mem.c).
 func Misprotected(dir string) (map[int][]Protected, error) {
-	tasks, err := ReadTasks(dir)
+	records, err := readTree(dir) // ReadTasks would also read each core
 	if err != nil {
 		return nil, err
 	}
+	var tasks []Task
 	isParent := map[int]bool{}
-	for _, t := range tasks {
-		isParent[t.Parent] = true
+	for _, record := range records {
+		f, _ := parse(record)
+		tasks = append(tasks, Task{Pid: int(f.number(treePid)), Parent: int(f.number(treeParent))})
+		isParent[int(f.number(treeParent))] = true
 	}
 	wrong := map[int][]Protected{}
 	inheritable := map[int]map[Range]uint64{} // the protections that the children of each process get
 	for _, t := range tasks {                 // parents come first
-		if t.State == Zombie || inheritable[t.Parent] == nil && !isParent[t.Pid] {
+		if inheritable[t.Parent] == nil && !isParent[t.Pid] {
+			continue
+		}
+		if _, err := os.Stat(filepath.Join(dir, fmt.Sprintf("mm-%d.img", t.Pid))); err != nil { // it is a zombie
 			continue
 		}
 		mappings, err := readMappings(dir, uint64(t.Pid))

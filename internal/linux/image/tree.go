@@ -21,7 +21,7 @@ type TaskState int
 const (
 	Alive   TaskState = 1
 	Stopped TaskState = 3 // by a signal, before the dump
-	Zombie  TaskState = 6
+	Zombie  TaskState = 2 // TASK_DEAD, which dump_one_zombie writes
 )
 
 // maxTasks bounds the processes of a tree; Linux has no more pids than that.

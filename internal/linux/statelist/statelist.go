@@ -47,6 +47,9 @@ type Struct struct {
 	Groups []Group
 }
 
+// isFlags reports whether the list is that of an enum without a name. Such a list has the name of the enum's first value.
+func (s Struct) isFlags() bool { return s.Name == strings.ToUpper(s.Name) }
+
 // All returns every list.
 func All() []Struct { return slices.Concat(ofProcesses, ofSockets, ofRings) }
 
@@ -54,7 +57,7 @@ func All() []Struct { return slices.Concat(ofProcesses, ofSockets, ofRings) }
 func Unclassed(kernel *btf.Spec) ([]string, error) {
 	var unclassed []string
 	for _, s := range All() {
-		types, err := kernel.AnyTypesByName(s.Name)
+		types, err := s.typesIn(kernel)
 		if err != nil && !errors.Is(err, btf.ErrNotFound) {
 			return nil, err
 		}
@@ -70,6 +73,18 @@ func Unclassed(kernel *btf.Spec) ([]string, error) {
 	return unclassed, nil
 }
 
+func (s Struct) typesIn(kernel *btf.Spec) ([]btf.Type, error) {
+	if !s.isFlags() {
+		return kernel.AnyTypesByName(s.Name)
+	}
+	for t, err := range kernel.All() {
+		if e, is := t.(*btf.Enum); err != nil || is && len(e.Values) > 0 && e.Values[0].Name == s.Name {
+			return []btf.Type{t}, err
+		}
+	}
+	return nil, nil
+}
+
 func (s Struct) fields() (names []string) {
 	for _, g := range s.Groups {
 		names = append(names, strings.Fields(g.Fields)...)
@@ -77,7 +92,7 @@ func (s Struct) fields() (names []string) {
 	return names
 }
 
-// fieldsOf returns the names of the members of a struct or union. Other types have none.
+// fieldsOf returns the names of the members of a struct or union, or of an enum's values. Other types have none.
 func fieldsOf(t btf.Type) (names []string) {
 	var members []btf.Member
 	switch t := btf.UnderlyingType(t).(type) {
@@ -85,6 +100,10 @@ func fieldsOf(t btf.Type) (names []string) {
 		members = t.Members
 	case *btf.Union:
 		members = t.Members
+	case *btf.Enum:
+		for _, v := range t.Values {
+			names = append(names, v.Name)
+		}
 	}
 	for _, m := range members {
 		if m.Name == "" {

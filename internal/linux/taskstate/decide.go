@@ -38,6 +38,7 @@ const (
 	vmMayShare    = 0x80
 	vmLocked      = 0x2000
 	vmLockOnFault = 0x80000
+	vmSync        = 0x800000
 	vmBTI         = 0x1000000 // on arm64
 	vmMergeable   = 0x80000000
 	vmKeyShift    = 32
@@ -162,6 +163,8 @@ func (k *kernel) whyNotThread(task, leader bpfiter.Record) *Cause {
 		return HasKeys
 	case f.syscallWork.Of(task)&workUserDispatch != 0:
 		return Dispatch
+	case k.hasOtherPidsForChildren(task):
+		return OtherPids
 	case f.ringRules.Of(task) != 0:
 		return RingRules
 	case processorFlags != 0, anySet(f.processor, task):

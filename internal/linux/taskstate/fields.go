@@ -16,8 +16,9 @@ const maxLevels, blobWords = 8, 8
 
 // taskFields are read for each thread. Those of its process are the same in all.
 type taskFields struct {
-	level field
-	pids  []field // each fourth number is the id in one namespace
+	level         field
+	pids          []field // for each level, the thread's id and the address of the namespace
+	childrensPids field   // the pid namespace of its future children
 
 	flags, atomicFlags, infoFlags, syscallWork field
 	personality, exitSignal, seccompMode       field
@@ -49,9 +50,9 @@ func each(get func(string, ...string) field, structure string, names ...string) 
 func newTaskFields(l *bpfiter.Layout, task *bpfiter.Object) *taskFields {
 	const t, m, c = "task_struct", "mm_struct", "cred"
 	pid, cred, mm := task.Follow(t, "thread_pid"), task.Follow(t, "cred"), task.Follow(t, "mm")
-	signal, fs := task.Follow(t, "signal"), task.Follow(t, "fs")
+	signal, fs, spaces := task.Follow(t, "signal"), task.Follow(t, "fs"), task.Follow(t, "nsproxy")
 	f := &taskFields{
-		level: pid.Field("pid", "level"), pids: pid.Array("pid", "numbers", 4*maxLevels, 4),
+		level: pid.Field("pid", "level"), pids: pid.Array("pid", "numbers", 2*maxLevels, 8),
 
 		flags: task.Field(t, "flags"), atomicFlags: task.Field(t, "atomic_flags"),
 		infoFlags: task.Field(t, "thread_info.flags"), syscallWork: task.Optional(t, "thread_info.syscall_work"),
@@ -69,7 +70,8 @@ func newTaskFields(l *bpfiter.Layout, task *bpfiter.Object) *taskFields {
 		files: task.Field(t, "files"), directories: task.Field(t, "fs"),
 		directoryUsers: fs.Field("fs_struct", "users"), umask: fs.Field("fs_struct", "umask"),
 		root: each(fs.Field, "fs_struct", "root.mnt", "root.dentry"), workingDirectory: each(fs.Field, "fs_struct", "pwd.mnt", "pwd.dentry"),
-		namespaces: each(task.Follow(t, "nsproxy").Field, "nsproxy", "uts_ns", "ipc_ns", "mnt_ns", "net_ns", "cgroup_ns"),
+		namespaces:    each(spaces.Field, "nsproxy", "uts_ns", "ipc_ns", "mnt_ns", "net_ns", "cgroup_ns"),
+		childrensPids: spaces.Field("nsproxy", "pid_ns_for_children"),
 
 		memory: task.Field(t, "mm"), memoryFlags: mm.Field(m, "flags"), defaultFlags: mm.Field(m, "def_flags"),
 		keys: mm.Optional(m, "context.pkey_allocation_map"), executeOnlyKey: mm.Optional(m, "context.execute_only_pkey"),

@@ -136,7 +136,13 @@ func (k *kernel) idAt(r bpfiter.Record, level uint64) int {
 	if level >= maxLevels {
 		return 0
 	}
-	return int(k.task.pids[4*level].Of(r))
+	return int(int32(k.task.pids[2*level].Of(r)))
+}
+
+// hasOtherPidsForChildren reports whether a thread's children would be in another pid namespace than it is.
+func (k *kernel) hasOtherPidsForChildren(r bpfiter.Record) bool {
+	level := k.task.level.Of(r)
+	return level < maxLevels && k.task.childrensPids.Of(r) != k.task.pids[2*level+1].Of(r)
 }
 
 func (k *kernel) innerID(r bpfiter.Record) int { return k.idAt(r, k.task.level.Of(r)) }

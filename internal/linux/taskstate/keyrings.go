@@ -2,10 +2,22 @@ package taskstate
 
 import (
 	"encoding/binary"
+	"fmt"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/bpfiter"
 )
+
+// OwnKeyring gives the calling thread a new session keyring, unless the kernel has no keys. A tree that shared the
+// worker's would see the keys of others, and be refused for them.
+func OwnKeyring() error {
+	if _, _, e := unix.Syscall(unix.SYS_KEYCTL, unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0); e != 0 && e != unix.ENOSYS {
+		return fmt.Errorf("make a session keyring: %w", e)
+	}
+	return nil
+}
 
 // keyringSlots is how many keys the first node of a keyring has room for (ASSOC_ARRAY_FAN_OUT).
 const keyringSlots = 16

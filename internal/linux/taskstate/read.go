@@ -172,6 +172,9 @@ func (r *reading) readMappings(p *Process, pid int, leader bpfiter.Record) error
 		if isHidden {
 			r.refuse(pid, HiddenMemory)
 		}
+		if f.flags.Of(vma)&vmSync != 0 {
+			r.refuse(pid, Synchronous)
+		}
 		if m != (Mapping{Start: m.Start, End: m.End}) {
 			p.Mappings = append(p.Mappings, m)
 		}

@@ -107,6 +107,7 @@ var (
 		"run it without AMX (ONEDNN_MAX_CPU_ISA=AVX512_CORE_BF16 for oneDNN)" + orCold}
 	Hat = &Cause{"is in an AppArmor hat, or has chosen a profile for its next program, which CRIU forgets",
 		"try again when it has left that state" + orCold}
+	OtherPids = &Cause{"has made a pid namespace for its children, which CRIU forgets", "run it without pid namespaces of its own" + orCold}
 	RingRules = &Cause{"has restricted its future io_urings, which CRIU forgets", "run it without that" + orCold}
 	Processor = &Cause{"has a setting of the processor that CRIU forgets: an LDT, I/O ports, tags in addresses, core scheduling, " +
 		"a ban on RDTSC or CPUID, or flushes of the L1 cache", "run it without that" + orCold}
@@ -115,6 +116,7 @@ var (
 	OddChild  = &Cause{"does not report its end by SIGCHLD as its restored copy would", "try again when it has ended" + orCold}
 	OddThread = &Cause{"has a thread with other namespaces, descriptors or directories than a restore can give it",
 		"try again when that thread has ended" + orCold}
+	Synchronous  = &Cause{"has mapped persistent memory with MAP_SYNC, without which its writes would not be durable", "run it without that" + orCold}
 	HiddenMemory = &Cause{"has memory that CRIU cannot read or restore, because of a seal or a protection key",
 		"try again when it has opened that memory" + orCold}
 )

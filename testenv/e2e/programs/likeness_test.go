@@ -33,8 +33,6 @@ var reset = []struct {
 	difference *regexp.Regexp
 	row        string
 }{
-	{regexp.MustCompile(` coredump_filter was `), "`coredump_filter`"},
-	{regexp.MustCompile(` personality was `), "personality"},
 	{regexp.MustCompile(` flags was "0[23]?300000" and is "0[23]?100000"`), "`O_DIRECTORY`"},
 	{regexp.MustCompile(` is "rw.s /memfd:/dev/zero `), "name of anonymous shared memory"},
 	{regexp.MustCompile(` option SOL_SOCKET (31|59) was `), "`SO_PEERCRED`"},

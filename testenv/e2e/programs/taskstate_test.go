@@ -103,7 +103,22 @@ func TestStateThatCRIULeavesOutIsCarried(t *testing.T) {
 		s.Move(t, p.name, "beta")
 		p.isUnchanged(t, s.Beta, "a move")
 	})
+	t.Run("with one ban on writable code for all, and a zombie", func(t *testing.T) {
+		runUntilReady(t, s, "banned", "--init=false", "--", "python3", "-c", bannedWithZombie)
+		s.Move(t, "banned", "beta")
+		on(t, s.Beta, fmt.Sprint("kill -USR1 ", s.Workload(t, "banned").Status.Pid))
+		fixture.Await(t, s, "it has the ban", fixture.LogsOf("banned", 0), func(said string) bool { return strings.Contains(said, "mdwe 1") })
+	})
 }
+
+const bannedWithZombie = `import ctypes, os, signal
+prctl = lambda *args: ctypes.CDLL(None).prctl(*map(ctypes.c_long, args))
+prctl(65, 1, 0, 0, 0)
+os.waitid(os.P_PID, os.fork() or os._exit(0), os.WEXITED | os.WNOWAIT)
+signal.signal(signal.SIGUSR1, lambda *_: print("mdwe", prctl(66, 0, 0, 0, 0), flush=True))
+print("ready", flush=True)
+while True: signal.pause()
+`
 
 func TestStateThatCRIULeavesOutIsRefused(t *testing.T) {
 	s := newCluster(t)
@@ -116,6 +131,7 @@ func TestStateThatCRIULeavesOutIsRefused(t *testing.T) {
 		{"cpuid", "CPUID"},
 		{"ldt", "LDT"},
 		{"network", "other namespaces"},
+		{"pids", "pid namespace"},
 		{"descriptors", "descriptors"},
 		{"sealed", "seal"},
 		{"denied", "protection key"},

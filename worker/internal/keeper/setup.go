@@ -16,6 +16,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/iouring"
+	"drover/internal/linux/taskstate"
 	"drover/worker/internal/keeper/pid1"
 )
 
@@ -64,6 +65,9 @@ func becomeCommand() error {
 		return fmt.Errorf("set the host name: %w", err)
 	}
 	if err := ownOOMScore("/proc/self/oom_score_adj"); err != nil {
+		return err
+	}
+	if err := taskstate.OwnKeyring(); err != nil {
 		return err
 	}
 	unix.Umask(0)

@@ -45,6 +45,7 @@ kinds = {
     "cpuid": lambda: do("syscall", 158, 0x1012, 0),
     "ldt": lambda: do("syscall", 154, 1, struct.pack("IIII", 0, 0x1000, 0xfff, 0x41), 16),
     "network": lambda: do("unshare", 0x40000000),
+    "pids": lambda: do("unshare", 0x20000000),
     "descriptors": lambda: do("unshare", 0x400),
     "sealed": lambda: do("syscall", 462, do("mmap", 0, 4096, 0, 0x22, -1), 4096),
     "denied": denied,
