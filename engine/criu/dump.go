@@ -35,6 +35,9 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	if err := req.Check(); err != nil {
 		return nil, err
 	}
+	if err := checkTaskState(req.Tree); err != nil {
+		return nil, err
+	}
 	for try := 1; ; try++ {
 		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
 		d.quiet, d.insidePids = req.Options.QuietTCP, req.Options.PidNS
@@ -64,9 +67,6 @@ const momentTries, momentPause = 8, 20 * time.Millisecond
 // run makes one attempt.
 func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	if err := mayDump(req.Tree); err != nil {
-		return nil, err
-	}
-	if err := checkTaskState(req.Tree); err != nil {
 		return nil, err
 	}
 	if err := d.engine.makeInjectionSites(ctx, req.Tree); err != nil {

@@ -104,7 +104,7 @@ func TestStateThatCRIULeavesOutIsCarried(t *testing.T) {
 		p.isUnchanged(t, s.Beta, "a move")
 	})
 	t.Run("with one ban on writable code for all, and a zombie", func(t *testing.T) {
-		runUntilReady(t, s, "banned", "--init=false", "--", "python3", "-c", bannedWithZombie)
+		runUntilReady(t, s, "banned", "--no-init", "--", "python3", "-c", bannedWithZombie)
 		s.Move(t, "banned", "beta")
 		on(t, s.Beta, fmt.Sprint("kill -USR1 ", s.Workload(t, "banned").Status.Pid))
 		fixture.Await(t, s, "it has the ban", fixture.LogsOf("banned", 0), func(said string) bool { return strings.Contains(said, "mdwe 1") })
