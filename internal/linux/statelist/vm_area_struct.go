@@ -21,7 +21,7 @@ var vmFlags = Struct{"VMA_READ_BIT", []Group{
 		"package taskstate, which refuses such memory if CRIU cannot read it"},
 	{Listed, `VMA_ARCH_1_BIT VMA_ARCH_CLEAR_BIT VMA_HIGH_ARCH_0_BIT VMA_HIGH_ARCH_1_BIT VMA_HIGH_ARCH_2_BIT VMA_HIGH_ARCH_3_BIT
 		VMA_HIGH_ARCH_4_BIT VMA_HIGH_ARCH_5_BIT VMA_HIGH_ARCH_6_BIT`, "each architecture has other names for them, which are in this list"},
-	{Refused, "VMA_PFNMAP_BIT VMA_IO_BIT VMA_MIXEDMAP_BIT VMA_ALLOW_ANY_UNCACHED_BIT", "they need a device, except in the kernel's own mappings"},
+	{Refused, "VMA_PFNMAP_BIT VMA_IO_BIT VMA_MIXEDMAP_BIT VMA_ALLOW_ANY_UNCACHED_BIT", "they need a device, except in the mappings of the kernel and of an io_uring"},
 	{Refused, "VMA_UFFD_MISSING_BIT VMA_UFFD_WP_BIT VMA_UFFD_MINOR_BIT VMA_UFFD_RWP_BIT", "a program's own userfaultfd is refused"},
 	{Refused, "VMA_MTE_BIT VMA_MTE_ALLOWED_BIT", "each dump refuses a thread that checks memory tags"},
 	{Refused, "VMA_SYNC_BIT", byTaskState},
