@@ -74,7 +74,13 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := in.confirmBlockers(ctx); err != nil {
 		return err
 	}
+	if err := errors.Join(network.FindFollowers(tree, sets.Mentions(w)), in.sockets.CheckOwners()); err != nil {
+		return errs.Wrap(err, "look at the sockets of service %s", w.Name)
+	}
 	watched := keeper.Tree{Spec: w.Spec, State: w.State, OutputHeld: w.OutputHeld, HasTaskState: slices.Contains(tree.Inv.Needs, workerapi.TaskState)}
+	if in.sockets.HasExtras || slices.ContainsFunc(tree.Inv.Listeners, func(l workerapi.Listener) bool { return l.Follows }) {
+		watched.HasTaskState = true
+	}
 	if err := (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name).MayDump(ctx, watched); err != nil {
 		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
 		tree.Findings.OnlyLive() // for a leader of protocol.Previous, which does not know this check
@@ -107,9 +113,6 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	}
 	if err := network.Inspect(tree, w, in.devices.Tuns); err != nil {
 		return errs.Wrap(err, "look at the network of service %s", w.Name)
-	}
-	if err := errors.Join(network.FindFollowers(tree, sets.Mentions(w)), in.sockets.CheckOwners()); err != nil {
-		return errs.Wrap(err, "look at the sockets of service %s", w.Name)
 	}
 	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)

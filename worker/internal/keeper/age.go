@@ -74,7 +74,7 @@ func (c *Client) MayDump(ctx context.Context, t Tree) error {
 	case format < oldestCapable && !t.AllowsNewKeeper():
 		return errTooOld(t.Spec.Name)
 	case format == protocol.Previous && t.HasTaskState && !t.GetsNewestKeeper():
-		return errs.New(errs.Refused, "the keeper of service %s is of release 0.4.0, and would lose its protection keys or similar state", t.Spec.Name).
+		return errs.New(errs.Refused, "the keeper of service %s is of release 0.4.0, and cannot save its protection keys, special sockets or similar state", t.Spec.Name).
 			WithNext("drover restart %s", t.Spec.Name)
 	}
 	return nil

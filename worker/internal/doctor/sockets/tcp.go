@@ -29,6 +29,7 @@ func (src *Source) noteConnection(c Connection, layer string) {
 	}
 	c.What = fmt.Sprintf("from %s to %s with %s", c.Local, c.Remote, layer)
 	src.layered = append(src.layered, c.Owner)
+	src.HasExtras = true
 }
 
 // findRelayed moves from Connections to relayed the connections at the host's own address that this host can forward to
