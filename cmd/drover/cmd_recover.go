@@ -27,7 +27,7 @@ The old copy must be known to have ended. A rebooted host reports that itself, b
 If a service's host is back, drover start starts it from the files there instead, which are newer than any point.`,
 	more: `Connections are closed unless the service has --hold-output. The service goes to a host that stores the point, or to --to, which fetches the point from there.
 
-If the processes cannot be restored, for example on another kind of processor, --files-only starts the service afresh on the point's files and with the new host's programs. To the service that is like a power cut at the instant of the point.
+If the processes cannot be restored, for example on another kind of processor, the recovery starts the service afresh on the point's files and with the new host's programs, and says so. To the service that is like a power cut at the instant of the point. --files-only does that at once; a service with --hold-output needs it.
 
 An off-site point is fetched if no host has one that fits as well. --from with --recovery-key recovers a service that this cluster does not know, and restores its protection. That takes the role admin, and --off must name the host on which it ran.
 

@@ -25,7 +25,7 @@ func (f *leaseFlags) add(cmd *cobra.Command) {
 	configs.DurationVar(cmd.Flags(), &f.length, "lease", lease.Default,
 		"with --auto: how long it runs on a host that is cut off, 2s to 5m")
 	cmd.Flags().BoolVar(&f.afresh, "or-files-only", false,
-		"with --auto: start it afresh on a point's files if its processes cannot be restored")
+		"with --auto and --hold-output: let a recovery start it afresh on a point's files, as it does any other service")
 }
 
 // apply sets the lease of a protection as the flags say.

@@ -127,6 +127,7 @@ type WorkloadRow struct {
 	Point      time.Time       `json:"point,omitzero"`
 	PointPause time.Duration   `json:"point_pause_ns,omitempty"`
 	Recovered  time.Time       `json:"recovered,omitzero"` // when it was last brought back from a point
+	Afresh     bool            `json:"afresh,omitempty"`   // that recovery has started it on the point's files
 	Reasons    []reason.Reason `json:"reasons,omitempty"`
 	// End and Last are copied from Workload.Status.
 	End      *workload.End `json:"end,omitempty"`

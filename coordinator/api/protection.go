@@ -38,8 +38,8 @@ type Protection struct {
 	// Lease is how long the workload may run without contact to the coordinators. A workload with a lease is recovered
 	// automatically.
 	Lease time.Duration `json:"lease_ns,omitempty"`
-	// OrFilesOnly lets an automatic recovery start the workload afresh on a point's files, if its processes cannot be
-	// restored.
+	// OrFilesOnly lets a recovery start the workload afresh on a point's files even with HoldOutput, if its processes
+	// cannot be restored. Without HoldOutput it always does.
 	OrFilesOnly bool `json:"or_files_only,omitempty"`
 	// Offsite is where the points are also copied to, or nil.
 	Offsite *workerapi.Offsite `json:"offsite,omitempty"`
@@ -210,6 +210,8 @@ type Recovery struct {
 	Resumed bool `json:"resumed,omitempty"`
 	// FilesOnly is set if the workload was started afresh on the point's files.
 	FilesOnly bool `json:"files_only,omitempty"`
+	// Unrestorable says why the point's processes could not be restored, if that is the reason for FilesOnly.
+	Unrestorable string `json:"unrestorable,omitempty"`
 	// PointNumber is the point's workerapi.Point.Number.
 	PointNumber uint64 `json:"point_number,omitempty"`
 	// Earlier is set if the restored point comes from a tree that was started afresh after an earlier tree ended. It is

@@ -233,7 +233,7 @@ func workloadRow(w *api.Workload) api.WorkloadRow {
 		row.PointPause = w.Status.Points.Pause
 	}
 	if r := w.Recovery.Stands(); r != nil {
-		row.Recovered = r.Time
+		row.Recovered, row.Afresh = r.Time, r.FilesOnly
 	}
 	return row
 }

@@ -77,6 +77,10 @@ func (s *State) effectOf(change Change) api.Effect {
 			return api.EffectAdopted
 		}
 		return api.EffectStarted
+	case WorkloadRecover:
+		if c.FilesOnly {
+			return api.EffectStarted
+		}
 	case PlanState:
 		return planEffect(c.From, c.To)
 	case MaintenanceStep:

@@ -44,6 +44,9 @@ func forPrevious(change Change) Change {
 	case WorkloadAdd:
 		c.Rank = 0
 		return c
+	case WorkloadRecover:
+		c.Unrestorable = ""
+		return c
 	case RecoveryKeySet:
 		c.Apart = false
 		return c

@@ -103,6 +103,8 @@ type WorkloadRecover struct {
 	Expiry *Expiry `json:"expiry,omitempty"`
 	// FilesOnly is api.Recovery.FilesOnly.
 	FilesOnly bool `json:"files_only,omitempty"`
+	// Unrestorable is api.Recovery.Unrestorable.
+	Unrestorable string `json:"unrestorable,omitempty"`
 	// PointNumber is api.Recovery.PointNumber.
 	PointNumber uint64 `json:"point_number,omitempty"`
 	// Earlier is api.Recovery.Earlier.
@@ -145,7 +147,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	w := s.Workloads[was.Name]
 	w.Recovery = &api.Recovery{
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
-		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil, Earlier: r.Earlier,
+		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil, Earlier: r.Earlier, Unrestorable: r.Unrestorable,
 	}
 	w.Recovery.Resumed, w.Recovery.FilesOnly, w.Recovery.PointNumber = r.Resumed, r.FilesOnly, r.PointNumber
 	if w.Before != nil {

@@ -222,8 +222,12 @@ func recoveries(workloads []api.WorkloadRow) (events []Event) {
 	for _, w := range workloads {
 		// The record has a recovery before the host has restored the workload, which may still fail.
 		if !w.Recovered.IsZero() && (w.State == workload.Running || w.State == workload.Stopped) {
-			events = append(events, ending(WorkloadRecovered, api.KindWorkload, w.Name, w.Recovered,
-				"%s was recovered from a restore point, and is on %s", w.Name, w.Host))
+			e := ending(WorkloadRecovered, api.KindWorkload, w.Name, w.Recovered,
+				"%s was recovered from a restore point, and is on %s", w.Name, w.Host)
+			if w.Afresh {
+				e.Text, e.Severity = e.Text+"; it was started afresh on its files, without its memory", api.HealthWarning
+			}
+			events = append(events, e)
 		}
 	}
 	return events

@@ -176,6 +176,8 @@ func isStepOf(o api.Operation, e api.AuditEntry) bool {
 		return false
 	}
 	switch {
+	case isFreshStart(e): // the operation's line does not say that
+		return false
 	case e.What == "drill-put":
 		return o.Verb == api.VerbDrill
 	case o.Verb == api.VerbRecover && o.On.Kind == api.KindHost:
@@ -183,6 +185,11 @@ func isStepOf(o api.Operation, e api.AuditEntry) bool {
 	}
 	isAboutIt := o.On == e.About || o.On == api.Subject{Kind: api.KindWorkload, Name: e.On}
 	return isAboutIt && deeds[e.What].kind == api.KindWorkload && e.What != "workload-update"
+}
+
+// isFreshStart reports whether an entry is of a recovery that leaves the point's processes out.
+func isFreshStart(e api.AuditEntry) bool {
+	return e.What == "workload-recover" && e.Effect == api.EffectStarted
 }
 
 func auditEvent(entry api.AuditEntry) event {
@@ -205,6 +212,8 @@ func auditEvent(entry api.AuditEntry) event {
 		}
 	case entry.What == "workload-restarted" && isUnasked:
 		e.Who, e.Text, e.After = "", "", "runs again"
+	case isFreshStart(entry):
+		e.After, e.Tone = "by a fresh start on its files, without its memory", "bad"
 	case entry.Effect == api.EffectDone:
 		e.Who, e.Text, e.After = "", string(on.Kind), "is done"
 	case entry.Effect == api.EffectFailed:

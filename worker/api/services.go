@@ -23,7 +23,7 @@ func Unrestorable(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || DamageIn(err) != "" {
 		return err
 	}
-	return errs.New(errs.KindOf(err), "its processes cannot be restored: %w", err).WithCode(errs.Unrestorable)
+	return errs.New(errs.KindOf(err), "its processes cannot be restored: %w", err).WithCause(errs.Unrestorable, err.Error())
 }
 
 // IsUnrestorable reports whether an error is Unrestorable's, even one from another host.

@@ -22,7 +22,6 @@ import (
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/transfer/link"
-	workerapi "drover/worker/api"
 )
 
 const (
@@ -40,10 +39,7 @@ type attempt struct {
 	backOff   time.Duration
 	why       reason.Reason // of the delay
 	asked     time.Time     // when the owner was first heard asking to start the workload
-	// unrestorable counts the tries at which the processes could not be restored.
-	unrestorable int
-	// renumbered counts those at which its containers could not keep their addresses, if it may then start afresh.
-	renumbered int
+	failed    failedRestores
 }
 
 // delay puts the next try off, and notes why.
@@ -56,8 +52,8 @@ func (a *attempt) delay(now time.Time, by time.Duration, why reason.Reason) {
 type casualty struct {
 	record.Workload
 	expiry *record.Expiry
-	// filesOnly says that it is to start afresh on the point's files.
-	filesOnly bool
+	// unrestorable says why it is to start afresh on the point's files, or is "".
+	unrestorable string
 }
 
 // recoverAutomatically recovers workloads whose leases have run out or whose hosts have lost them, until ctx is done.
@@ -127,8 +123,7 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 			a.delay(now, 0, cmp.Or(a.why, why))
 			continue
 		}
-		filesOnly := fallsBack(w.Protection, a.unrestorable) || a.renumbered >= max(1, w.Protection.Copies)
-		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), filesOnly})
+		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), a.failed.fallback(w.Protection)})
 	}
 	return found, next
 }
@@ -181,7 +176,6 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 		rc.node.Observe(ctx, record.LeaseReissue{Name: w.Name, ID: w.expiry.ID}) != nil {
 		wait.Sleep(ctx, failoverTick)
 	}
-	taken := rc.takenAddresses(w.Name, err)
 	rc.leases.mu.Lock()
 	defer rc.leases.mu.Unlock()
 	a := rc.leases.progress[w.Name]
@@ -189,11 +183,8 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 		delete(rc.leases.progress, w.Name)
 		return
 	}
-	if workerapi.IsUnrestorable(err) {
-		a.unrestorable++
-	}
-	if taken != "" {
-		a.renumbered++
+	if !a.failed.note(err) && w.unrestorable != "" { // it may be unable to start afresh, and the processes get new tries
+		a.failed = failedRestores{}
 	}
 	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
 	pause := a.backOff
@@ -227,18 +218,10 @@ func (rc *Recovery) withoutPoint(ctx context.Context, w casualty) (handled bool,
 	return false, nil
 }
 
-// failoverRank is preference for a failover. The host on which the last recovery failed comes last.
-func (rc *Recovery) failoverRank(w casualty, host string) int64 {
-	if r := w.Recovery; r != nil && r.Failed && r.To == host {
-		return -1
-	}
-	return rc.preference(rc.room, w.Workload, host)
-}
-
 // placeCasualties is place for a failover. point is that of the first.
 func (rc *Recovery) placeCasualties(ctx context.Context, group []casualty, point api.Point, to string) (api.Point, func(), error) {
 	first := group[0]
-	a := arrival{point: point, to: to, rank: func(host string) int64 { return rc.failoverRank(first, host) }}
+	a := arrival{point: point, to: to, rank: func(host string) int64 { return rc.rank(first.Workload, host) }}
 	for _, w := range group {
 		a.all = append(a.all, w.Workload)
 	}
@@ -277,7 +260,7 @@ func (rc *Recovery) failoverPoint(ctx context.Context, w casualty, preferred str
 		if host == preferred {
 			return math.MaxInt64
 		}
-		return rc.failoverRank(w, host)
+		return rc.rank(w.Workload, host)
 	})
 	if err != nil {
 		return best, err

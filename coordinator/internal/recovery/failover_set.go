@@ -99,7 +99,7 @@ func (rc *Recovery) failOver(ctx context.Context, group []casualty) error {
 			return err
 		}
 		defer release()
-		o.FilesOnly = o.FilesOnly && w.filesOnly
+		o.FilesOnly = o.FilesOnly && w.unrestorable != ""
 		if w.expiry != nil {
 			off = first.Owner
 		}
@@ -126,7 +126,7 @@ func (rc *Recovery) failOver(ctx context.Context, group []casualty) error {
 		if err != nil {
 			return err
 		}
-		all = append(all, member{Workload: w.Workload, point: point, expiry: w.expiry, final: rc.finalOf(w)})
+		all = append(all, member{Workload: w.Workload, point: point, expiry: w.expiry, final: rc.finalOf(w), unrestorable: w.unrestorable})
 	}
 	_, err = rc.restoreSet(ctx, all, o)
 	return adviseFilesOnly(err, first.Name, api.RecoverOptions{})

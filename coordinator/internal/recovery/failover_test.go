@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
+	workerapi "drover/worker/api"
 )
 
 func TestADelayedFailoverSaysSinceWhenItIsBlocked(t *testing.T) {
@@ -26,19 +27,28 @@ func TestPointsOnSilentHostsAreNotTakenForMissing(t *testing.T) {
 	}
 }
 
-func TestAFailoverGivesUpOnTheProcessesOnlyIfToldAndAfterEveryCopy(t *testing.T) {
+func TestARecoveryGivesUpOnTheProcessesAfterEveryCopy(t *testing.T) {
+	unrestorable := errs.Wrap(workerapi.Unrestorable(errs.New(errs.Failed, "no such file")), "restore web")
 	for _, c := range []struct {
 		p        api.Protection
+		err      error
 		failures int
-		want     bool
+		want     string
 	}{
-		{api.Protection{Copies: 1}, 9, false},
-		{api.Protection{Copies: 1, OrFilesOnly: true}, 1, false},
-		{api.Protection{Copies: 1, OrFilesOnly: true}, 2, true},
-		{api.Protection{Copies: 3, OrFilesOnly: true}, 2, false},
+		{api.Protection{Copies: 1}, unrestorable, 1, ""},
+		{api.Protection{Copies: 1}, unrestorable, 2, "no such file"},
+		{api.Protection{Copies: 3}, unrestorable, 2, ""},
+		{api.Protection{Copies: 1, HoldOutput: true}, unrestorable, 9, ""},
+		{api.Protection{Copies: 1, HoldOutput: true, OrFilesOnly: true}, unrestorable, 2, "no such file"},
+		{api.Protection{Copies: 1}, errs.New(errs.Unavailable, "no answer"), 9, ""},
+		{api.Protection{Copies: 1}, workerapi.Unrestorable(workerapi.Damaged("a torn block")), 9, ""},
 	} {
-		if got := fallsBack(&c.p, c.failures); got != c.want {
-			t.Errorf("%+v after %d failures: %v", c.p, c.failures, got)
+		var failed failedRestores
+		for range c.failures {
+			failed.note(c.err)
+		}
+		if got := failed.fallback(&c.p); got != c.want {
+			t.Errorf("%+v after %d times %v: %q", c.p, c.failures, c.err, got)
 		}
 	}
 }

@@ -46,9 +46,3 @@ func adviseFilesOnly(err error, name string, o api.RecoverOptions) error {
 	}
 	return errs.New(errs.KindOf(err), "%w", err).WithNext("%sstart it afresh on the point's files, without its memory: %s", first, command)
 }
-
-// fallsBack reports whether a failover should give up on a workload's processes and start it from its files, given the
-// number of failed restores. Each host with a copy gets one try, and a transient failure gets a second.
-func fallsBack(p *api.Protection, failures int) bool {
-	return p != nil && p.OrFilesOnly && failures >= max(2, p.Copies)
-}

@@ -61,8 +61,8 @@ func (rc *Recovery) Run(ctx context.Context) {
 	base.RunAll(ctx, rc.checkMajorities, rc.recoverAutomatically)
 }
 
-// recoverOnce is one attempt of Recover.
-func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
+// recoverOnce is one attempt of Recover. unrestorable is api.Recovery.Unrestorable.
+func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverOptions, unrestorable string) (api.Recovered, error) {
 	var out api.Recovered
 	if err := o.Check(); err != nil {
 		return out, err
@@ -94,7 +94,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	others := rc.downWith(w, point, o)
 	placed, leave, err := rc.placeSoon(ctx, arrival{
 		all: append([]record.Workload{w}, others...), point: point, to: o.To, filesOnly: o.FilesOnly,
-		rank: func(host string) int64 { return rc.preference(rc.room, w, host) },
+		rank: func(host string) int64 { return rc.rank(w, host) },
 	})
 	if err != nil {
 		return out, err
@@ -108,7 +108,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		}
 		point = placed
 	}
-	return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
+	return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched, unrestorable: unrestorable}, others, o)
 }
 
 // mayRecoverSoon is mayRecover, but waits for the record if the tree has only just ended. It then updates w.

@@ -25,6 +25,8 @@ type member struct {
 	vouched bool           // see mayRecover
 	expiry  *record.Expiry // see casualty
 	final   migration.FinalState
+	// unrestorable is api.Recovery.Unrestorable.
+	unrestorable string
 }
 
 // downWith returns the protected members of w's set that have gone down with it. It returns none if their host still runs
@@ -54,7 +56,6 @@ func (rc *Recovery) downWith(w record.Workload, point api.Point, o api.RecoverOp
 
 // recoverSet is the rest of recoverOnce. The caller has claimed and checked first, and others have gone down with it.
 func (rc *Recovery) recoverSet(ctx context.Context, first member, others []record.Workload, o api.RecoverOptions) (out api.Recovered, err error) {
-	asked := o
 	o.To, first.final = cmp.Or(o.To, first.point.Host), o.Final
 	all := []member{first}
 	for _, w := range others {
@@ -63,7 +64,7 @@ func (rc *Recovery) recoverSet(ctx context.Context, first member, others []recor
 			return out, err
 		}
 		defer release()
-		m := member{Workload: w, final: o.Final}
+		m := member{Workload: w, final: o.Final, unrestorable: first.unrestorable}
 		if m.point, m.vouched, err = rc.mayRecoverSoon(ctx, &m.Workload, o); err != nil {
 			return out, errs.New(errs.KindOf(err), "%s is recovered with %s of its set: %w", first.Name, w.Name, err).
 				WithNext("%s; or recover the others one by one, with --alone", cmp.Or(errs.NextOf(err), "drover show "+w.Name))
@@ -76,13 +77,16 @@ func (rc *Recovery) recoverSet(ctx context.Context, first member, others []recor
 		return out, notOff(addressed.Workload, o.Off, holder)
 	}
 	if err != nil {
-		return out, adviseFilesOnly(err, first.Name, asked)
+		return out, err
 	}
 	out.Workload, out.Recovery = back[0], *all[0].Recovery
 	out.Without = slices.DeleteFunc(slices.Clone(rc.notBackAt(all[0].point, first.Recovery.Stands())), func(name string) bool {
 		return slices.ContainsFunc(all, func(m member) bool { return m.Name == name })
 	})
 	out.Workload.Status.Notes = nil
+	if first.unrestorable != "" {
+		out.Workload.Status.Notes = []string{"it was started afresh on the point's files, because its processes could not be restored: " + first.unrestorable}
+	}
 	for i, w := range back {
 		prefix := ""
 		if len(all) > 1 {
@@ -154,6 +158,9 @@ func (rc *Recovery) giveSet(ctx context.Context, all []member, o api.RecoverOpti
 		change := record.WorkloadRecover{
 			Name: m.Name, Epoch: m.Epoch, To: o.To, Point: p.Time, PointEpoch: p.Epoch, PointNumber: p.Number, Earlier: p.Earlier,
 			Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly && m.final != migration.Stopped, Expiry: m.expiry,
+		}
+		if change.FilesOnly {
+			change.Unrestorable = m.unrestorable
 		}
 		change.FilesOnly = change.FilesOnly || startsAfresh(p, m.final)
 		if m.vouched {

@@ -34,6 +34,14 @@ func (rc *Recovery) preference(r *room, w record.Workload, host string) int64 {
 	return max(1, r.free(host))
 }
 
+// rank is preference for a recovery that is about to begin. The host on which the last one failed comes last.
+func (rc *Recovery) rank(w record.Workload, host string) int64 {
+	if r := w.Recovery; r != nil && r.Failed && r.To == host {
+		return -1
+	}
+	return rc.preference(rc.room, w, host)
+}
+
 // arrival is a recovery that needs a host.
 type arrival struct {
 	all   []record.Workload // that are recovered together

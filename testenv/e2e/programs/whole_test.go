@@ -165,8 +165,9 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	s.Do(t, "stop", "counts")
 	on(t, s.Alpha, "rmdir /usr/share/counts")
 	on(t, s.Beta, "echo lost >> /srv/counts/starts")
-	fails(t, s, []string{"drover recover counts --files-only"}, "recover", "counts")
-	s.Do(t, "recover", "counts", "--files-only")
+	if said := s.Do(t, "recover", "counts"); !strings.Contains(said, "its processes could not be restored") {
+		t.Errorf("the recovery says: %s", said)
+	}
 	soon(t, s.Alpha, `test "$(uniq -c /srv/counts/starts | xargs)" = '3 started again'`)
 	if w := s.AwaitState(t, "counts", workload.Running); w.Owner != "alpha" || !w.Recovery.FilesOnly {
 		t.Errorf("it is on %s, after %+v", w.Owner, w.Recovery)

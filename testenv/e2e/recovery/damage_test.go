@@ -125,12 +125,13 @@ func (m mishaps) startsOnFiles() {
 	m.stored(time.Time{})
 	m.do("drover stop web")
 	m.everywhere("rm " + needed)
-	m.fails("recover web", "drover recover web --files-only")
+	m.fails("recover web --final-state stopped", "drover recover web --files-only")
 	m.everywhere("touch " + needed)
 	begun := time.Now()
 	hosttest.Follow(m, "recovery.md", "The processes cannot be restored", m.Coordinators[0].Host)
 	was := m.runs(0, 2)
 
+	m.do("drover protect web --or-files-only=false")
 	m.stored(begun)
 	owner := m.Member(m, was.Owner)
 	for _, w := range m.Workers {
@@ -142,7 +143,7 @@ func (m mishaps) startsOnFiles() {
 	fixture.Check(m, owner.Boot(m.Context()))
 	m.on(owner.Name, "rm "+needed)
 	fixture.Check(m, owner.Restart(m.Context()))
-	if r := m.runs(was.Epoch+1, 3).Recovery; !r.FilesOnly {
+	if r := m.runs(was.Epoch+1, 3).Recovery; !r.FilesOnly || !strings.Contains(r.Unrestorable, needed) {
 		m.Errorf("the failover is %+v", r)
 	}
 }

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/pidns"
 	"drover/worker/internal/tree/pids"
 )
 
@@ -155,6 +157,12 @@ func (x Restoration) wasLeftStopped() bool {
 // Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace.
 func (d *Dir) Pids() []int { return pids.OfImages(files.Through(d.images().File)) }
 
+// NotedPids returns the numbers that the stored tree's pid files may have: its own, and those on its host.
+func (d *Dir) NotedPids() []int {
+	c, _ := image.ReadConfinement(files.Through(d.images().File)) // a point may have no images
+	return slices.AppendSeq(d.Pids(), maps.Keys(c.HostPids))
+}
+
 // RunFiles is Run for a workload that is then started afresh: it brings only its files back.
 func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
 	r.Options = engine.Options{}
@@ -167,6 +175,9 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
 	if err := x.recreateEnded(ctx, r, u); err != nil {
 		return err
+	}
+	if err := pidns.RemoveStale(r.Spec.Carried(), x.From.NotedPids()); err != nil {
+		r.Notes = append(r.Notes, "an old pid file may keep it from starting: "+err.Error())
 	}
 	if err := x.Set.MayRun(ctx); err != nil || !r.Spec.Traits().Sandboxed { // a service starts only after the restore
 		return err

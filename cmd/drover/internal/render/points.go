@@ -204,6 +204,9 @@ func recoveryText(r api.Recovery) string {
 	if r.FilesOnly {
 		text += ", started afresh on its files"
 	}
+	if r.Unrestorable != "" {
+		text += ", because its processes could not be restored: " + OneLine(r.Unrestorable)
+	}
 	if r.Expired {
 		text += "; the lease of " + r.From + " had run out"
 	}

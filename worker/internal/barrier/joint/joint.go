@@ -96,10 +96,19 @@ func (m *Member) End(err error) {
 		m.group.mu.Lock()
 		defer m.group.mu.Unlock()
 		if m.failed = true; m.group.cause == nil {
-			m.group.cause = errs.Wrap(err, "member %s", m.name)
+			m.group.cause = m.named(err)
 		}
 		m.at.Leave()
 	}
+}
+
+// named returns the member's error as that of the set.
+func (m *Member) named(err error) error {
+	err = errs.Wrap(err, "member %s", m.name)
+	if why := errs.About(err, errs.Unrestorable); why != "" {
+		return errs.New(errs.KindOf(err), "%w", err).WithCause(errs.Unrestorable, m.name+": "+why).WithNext("%s", errs.NextOf(err))
+	}
+	return err
 }
 
 // AwaitRemoval reports that a drill's copy is gone, and waits until those of all members are, whether or not one has failed.
