@@ -77,6 +77,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
 	l.recovery.Archive = l.archive
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
+	l.status.TrialOf = l.drills.TrialOf
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.maintenances.Networks = l.networks
@@ -147,7 +148,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	leadMembers := func(ctx context.Context) { c.members.Lead(ctx, l.fleet.LastFacts) }
 	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
 		l.protection.KeepVerified, l.operations.Serve, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
-		l.local.Run,
+		l.local.Run, l.drills.KeepTried,
 		l.preparation.KeepInStep,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()

@@ -104,7 +104,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	flags.BoolVar(&p.HoldOutput, "hold-output", false,
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
 	flags.BoolVar(&alone, "alone", false, "leave out the other members of its set")
-	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
+	flags.BoolVar(&detach, "detach", false, "do not wait for the first point and its trial")
 	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
 	flags.BoolVar(&force, "force", false, "let --reset delete older points and end the off-site copying")
 	return cmd

@@ -119,6 +119,11 @@ func (w Workload) HasPoint() bool {
 		(w.Lease == nil || w.Lease.Confirmed)
 }
 
+// AwaitsTrial reports whether a workload's newest restore point is still to be tried.
+func (w Workload) AwaitsTrial() bool {
+	return w.Newest != nil && w.Newest.Trial.State == workerapi.TrialNone
+}
+
 // AwaitsOffsite reports whether a workload is to have off-site points, and has none yet.
 func (w Workload) AwaitsOffsite() bool { return w.Offsite != nil && w.Offsite.Newest.IsZero() }
 
@@ -131,6 +136,8 @@ type NewestPoint struct {
 	Number uint64 `json:"number,omitempty"`
 	// Verified is when a host last verified one of the workload's points completely.
 	Verified time.Time `json:"verified,omitzero"`
+	// Trial says whether its hosts can restore it. It is zero unless the workload is protected and runs.
+	Trial workerapi.Trial `json:"trial,omitzero"`
 }
 
 // Point is a restore point and the host that keeps it.

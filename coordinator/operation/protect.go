@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -43,7 +44,7 @@ func protectSet(ctx context.Context, j *job) error {
 	p := &protecting{job: j, asked: j.req.Protect, given: j.work.Protected}
 	err := p.run(ctx)
 	if err == nil || ctx.Err() != nil {
-		return err
+		return cmp.Or(err, p.unproven)
 	}
 	return p.undo(err)
 }
@@ -53,6 +54,9 @@ type protecting struct {
 	*job
 	asked api.ProtectRequest
 	given []string // the workloads that have got their settings; the named one is the first
+	// unproven is the error for a first point that has failed its trial, or gets none. The protection stays, because the
+	// point has the files.
+	unproven error
 }
 
 func (p *protecting) run(ctx context.Context) error {
@@ -184,16 +188,21 @@ func (p *protecting) give(ctx context.Context, name string, settings api.Protect
 	return w, err
 }
 
-// awaitPoint reports a workload until its first restore point is complete, and its first off-site one.
+// awaitPoint reports a workload until its first restore point is complete and tried, and its first off-site one.
 func (p *protecting) awaitPoint(ctx context.Context, name string) error {
+	var first time.Time // of the points that its host has sent; the point hosts' reports may still be of an earlier run
 	for {
 		w, err := p.calls.Workload(p.lasting, name)
 		if err != nil {
 			return err
 		}
 		p.report(api.Report{Name: name, Workload: &w, Passing: true})
-		if w.HasPoint() && !w.AwaitsOffsite() {
+		if w.HasPoint() && (first.IsZero() || w.Status.Points.Newest.Before(first)) {
+			first = w.Status.Points.Newest
+		}
+		if w.HasPoint() && !w.AwaitsOffsite() && isTried(w, first) {
 			p.reportOn(name, w, nil)
+			p.unproven = cmp.Or(unproven(w), p.unproven)
 			return nil
 		}
 		if err := noPoint(w); err != nil && time.Now().After(p.retryUntil) { // a later leader has yet to give its orders
@@ -201,13 +210,32 @@ func (p *protecting) awaitPoint(ctx context.Context, name string) error {
 		}
 		if !wait.Sleep(ctx, firstPointPoll) {
 			point := "restore point"
-			if w.HasPoint() {
+			if w.HasPoint() && w.AwaitsOffsite() {
 				point = "off-site point"
+			} else if w.HasPoint() {
+				point = "trial"
 			}
 			return errs.New(errs.Failed, "stopped waiting: %s is protected, and its first %s is still to come", name, point).
 				WithNext("drover list points %s", name)
 		}
 	}
+}
+
+// isTried reports whether there is no trial to wait for of a workload's points from a time on. It has a point.
+func isTried(w api.Workload, from time.Time) bool {
+	if w.Newest.Epoch == w.Epoch && w.Newest.Trial.State == "" {
+		return true
+	}
+	return !w.Newest.Time.Before(from) && (!w.AwaitsTrial() || w.Newest.Trial.Error != "")
+}
+
+// unproven returns an error if a workload's newest point is not known to be restorable.
+func unproven(w api.Workload) error {
+	why := cmp.Or(reason.Find(w.Reasons, reason.PointUnrestorable), reason.Find(w.Reasons, reason.PointUntried))
+	if w.Newest.Trial.Error == "" {
+		return nil
+	}
+	return errs.New(errs.Failed, "%s is protected, but %s", w.Name, why.Text).WithNext("%s", why.Command)
 }
 
 // noPoint returns the reason why a workload will get no restore point, or nil.

@@ -21,7 +21,7 @@ import (
 var sharedCodes = []string{
 	reason.PointsLate, reason.PointsApart, reason.NoHostForPoints, reason.PointsIncomplete, reason.PointsUnverified, reason.PointKeyMissing,
 	reason.OffsiteLate, reason.OffsiteFailing, reason.DrillFailed, reason.FailoverBlocked, reason.LeaseAtRisk, reason.LeaseRefused,
-	reason.WorkloadLost, reason.WorkloadFenced, reason.CopyLeft,
+	reason.WorkloadLost, reason.WorkloadFenced, reason.CopyLeft, reason.PointUnrestorable, reason.PointUntried,
 }
 
 // sharerOf returns the workload whose problem this is, if its set may share it, or else "".

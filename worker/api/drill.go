@@ -17,6 +17,8 @@ type DrillRequest struct {
 	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration  `json:"within_ns,omitempty"`
 	Key    keyring.Secret `json:"key,omitempty"` // decrypts the point; see Protection
+	// Trial asks only for a trial of the host's newest point. Dir, Probes and Within do not count then.
+	Trial bool `json:"trial,omitempty"`
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.

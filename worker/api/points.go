@@ -107,6 +107,8 @@ type Point struct {
 	Until time.Time `json:"until,omitzero"`
 	// Contents is zero for a point that release 0.2.0 has taken or stored.
 	Contents Contents `json:"contents,omitzero"`
+	// Trial is set only in the answer of Calls.Points.
+	Trial TrialState `json:"trial,omitempty"`
 }
 
 // Contents says whether a restore point needs anything of the host that restores it.
@@ -119,6 +121,8 @@ type Contents struct {
 	FilesOnly string `json:"files_only,omitempty"`
 	// Memory is how many bytes of memory the tree takes once it is restored, or 0 if that is not known.
 	Memory int64 `json:"memory,omitempty"`
+	// Shape is "" if it is not known.
+	Shape Shape `json:"shape,omitempty"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.
@@ -150,6 +154,8 @@ type KeptPoints struct {
 	// Started and Branch are copied from the newest Point.
 	Started time.Time `json:"started,omitzero"`
 	Branch  time.Time `json:"branch,omitzero"`
+	// Trial is that of the newest Point.
+	Trial Trial `json:"trial,omitzero"`
 }
 
 // Evicted counts the points that a host has removed for lack of space, though their rule would keep them.

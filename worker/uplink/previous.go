@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	workerapi "drover/worker/api"
 )
 
 // forPrevious returns a copy of a heartbeat that a coordinator of protocol.Previous can read.
@@ -14,6 +15,10 @@ func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	hb.Facts.SetAside = slices.Clone(hb.Facts.SetAside)
 	for i := range hb.Facts.SetAside {
 		hb.Facts.SetAside[i].Bytes = 0
+	}
+	hb.Facts.Points = slices.Clone(hb.Facts.Points)
+	for i := range hb.Facts.Points {
+		hb.Facts.Points[i].Trial = workerapi.Trial{}
 	}
 	hb.Workloads = slices.Clone(hb.Workloads)
 	for i := range hb.Workloads {

@@ -1,6 +1,7 @@
 // Package drills rehearses recoveries: it has isolated copies restored from restore points and probed, and records how
 // that went. It owns the capacity that drills reserve on hosts. A drill lasts as long as its call,
-// which an operation or a plan makes. Start with Drills.
+// which an operation or a plan makes. It also orders the trials of
+// restore points (trials.go). Start with Drills.
 package drills
 
 import (
@@ -37,6 +38,7 @@ type Drills struct {
 
 	running      base.Claims // the IDs of those under way
 	reservations reservations
+	orders       orders // for trials
 }
 
 // New returns the Drills for a new leadership term.

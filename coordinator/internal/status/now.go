@@ -53,6 +53,10 @@ func (v *Status) WorkloadNow(w record.Workload, now time.Time) api.Workload {
 	out.Lease, out.Reasons = w.Lease, append(v.Leases.LeaseReasons(w, now), out.Reasons...)
 	if out.Newest = v.fleet.NewestPoint(w); w.Protection != nil && !w.Ended() {
 		out.Reasons = append(out.Reasons, v.Points.PointReasons(w, st, out.Newest, now)...)
+		if out.Newest != nil {
+			out.Newest.Trial, why = v.TrialOf(w, now)
+			out.Reasons = append(out.Reasons, why...)
+		}
 	}
 	if w.Protection != nil && w.Protection.Offsite != nil {
 		out.Offsite, why = v.Offsite(w, now)

@@ -32,6 +32,7 @@ type Status struct {
 		PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason
 		HostReasons(record.Host) []reason.Reason
 	}
+	TrialOf   func(record.Workload, time.Time) (workerapi.Trial, []reason.Reason)
 	OwnCopies func(host string) []reason.Reason // may be nil
 	IsBusy    func(workload string) bool        // an order for it is under way; set by lifecycle.New
 

@@ -37,6 +37,8 @@ const (
 	PointsUnexplained = "points-unexplained"
 	PointDamaged      = "point-damaged"
 	OlderDamaged      = "older-point-damaged"
+	PointUnrestorable = "point-unrestorable"
+	PointUntried      = "point-untried"
 	PointsUnverified  = "points-unverified"
 	OutputBlocked     = "output-blocked"
 
@@ -177,6 +179,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},
 	{PointDamaged, "A host's newest restore point of a service is damaged, and cannot be restored."},
 	{OlderDamaged, "An older restore point on a host is damaged, or cannot be read."},
+	{PointUnrestorable, "A service's newest restore point has failed its trial, so a recovery would have only its files."},
+	{PointUntried, "A service's newest restore point has waited a minute for its trial, or cannot have one."},
 	{PointsUnverified, "A host has not read a restore point within its verification period."},
 	{OutputBlocked, "A service's held output waits for restore points that do not come, so it answers nobody."},
 	{OffsiteLate, "The newest off-site point of a service is older than it should be."},

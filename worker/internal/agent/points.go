@@ -76,7 +76,7 @@ func (a *Agent) Unprotect(ctx context.Context, name string) error {
 
 // Points implements workerapi.Worker.
 func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error) {
-	return a.kept.Points(name), nil
+	return a.kept.WithTrials(name, a.kept.Points(name)), nil
 }
 
 // DropPoints implements workerapi.Worker.
@@ -145,9 +145,15 @@ func (a *Agent) Restore(
 	return st, nil
 }
 
-// Drill implements workerapi.Worker. It first verifies the whole restore point, including data that the drill's probes
+// Drill implements workerapi.Worker. Unless it is a trial, it first verifies the whole restore point, including data that the drill's probes
 // would never read.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
+	if req.Trial {
+		return a.kept.Try(ctx, name, req.Key, func(ctx context.Context, dir string) (workerapi.DrillReport, error) {
+			req.Dir = dir
+			return a.workloads.Drill(ctx, name, req)
+		})
+	}
 	release, err := a.kept.With(req.Dir, req.Key, func(at string) error {
 		req.Dir = at
 		if key, err := points.KeyFor(at, req.Key); err == nil { // else the restore says what is wrong

@@ -25,7 +25,8 @@ func (a *Agent) VerifyPoints(ctx context.Context, name string, req workerapi.Ver
 		return out, a.kept.Unlock(name, req.Key)
 	}
 	out.Repaired, err = a.kept.Verify(ctx, name, req.Key)
-	out.Points = a.kept.Points(name)
+	a.kept.TryAgain(name)
+	out.Points = a.kept.WithTrials(name, a.kept.Points(name))
 	return out, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/shmfiles"
 	"drover/worker/internal/host/mounts"
@@ -142,6 +143,10 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 		return err
 	}
 	m.Memory = p.tracked.sent.Parts()
+	if !p.filesOnly {
+		kinds, _ := image.Kinds(p.Images) // its trial fails if they cannot be read, and its files are still of use
+		m.Contents.Shape = workerapi.ShapeOf(kinds)
+	}
 	if _, _, err := Seal(ctx, dir, *m); err != nil {
 		return err
 	}

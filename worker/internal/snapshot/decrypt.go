@@ -14,8 +14,8 @@ import (
 
 // decrypt decrypts an encrypted restore point's images into a detached tmpfs, which images then returns and Close
 // frees. Files and memory are decrypted as they are read; it checks the seal, so that they are right or fail then. It
-// does nothing for a plain checkpoint.
-func (d *Dir) decrypt(ctx context.Context, secret keyring.Secret) (err error) {
+// does nothing for a plain checkpoint. A trial leaves the seal out, which would make it look at every file.
+func (d *Dir) decrypt(ctx context.Context, secret keyring.Secret, isTrial bool) (err error) {
 	defer func() {
 		if err != nil {
 			err = errs.New(errs.KindOf(err), "open the restore point in %s: %w", d.Path(), err).WithNext("%s", errs.NextOf(err))
@@ -24,7 +24,10 @@ func (d *Dir) decrypt(ctx context.Context, secret keyring.Secret) (err error) {
 	if d.key, err = points.KeyFor(files.Through(d.File), secret); err != nil {
 		return err
 	}
-	if err := points.CheckLayout(ctx, files.Through(d.File), d.key); err != nil || d.key == nil {
+	if !isTrial {
+		err = points.CheckLayout(ctx, files.Through(d.File), d.key)
+	}
+	if err != nil || d.key == nil {
 		return err
 	}
 	file, err := unmounted(d.Path())

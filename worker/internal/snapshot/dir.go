@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"errors"
+	"index/suffixarray"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -27,6 +28,8 @@ type Dir struct {
 	// Set for an encrypted restore point; see decrypt.
 	key       *atrest.Key
 	decrypted *Dir
+	// names is nil except in a trial; see Needs.
+	names *suffixarray.Index
 }
 
 // openDir opens an existing directory. It fails with errs.Refused if another user may have created it or can

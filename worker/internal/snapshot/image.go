@@ -108,11 +108,11 @@ func (d *Dir) fill(ctx context.Context, m Manifest, into files.List) error {
 		if !slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == to.Number }) {
 			continue
 		}
-		dir, err := d.openCopy(to.Number)
+		v, err := d.source(to.Number)
 		if err != nil {
 			return err
 		}
-		all = append(all, mirror.Volume{Number: to.Number, Dir: dir, Skip: files.Nothing, Key: d.key})
+		all = append(all, v)
 	}
 	to := &files.Receiver{Workload: m.Spec.Name, List: into}
 	return files.CopyOnce(ctx, all, func(in io.Reader) error { return to.Update(ctx, in) })

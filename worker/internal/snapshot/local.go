@@ -58,6 +58,5 @@ func (m Manifest) LocalOutline() []byte {
 
 // OpenLocal opens the copy of the local files.
 func (d *Dir) OpenLocal() (mirror.Volume, error) {
-	dir, err := d.openCopy(files.Local)
-	return mirror.Volume{Number: files.Local, Dir: dir, Skip: files.Nothing, Key: d.key}, err
+	return d.source(files.Local)
 }

@@ -206,6 +206,10 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 // Open opens a checkpoint, reads its manifest and compares every file with it. A restore point may need the secret by
 // which it is encrypted. The caller closes the directory.
 func Open(ctx context.Context, path string, secret keyring.Secret) (*Dir, Manifest, error) {
+	return open(ctx, path, secret, false)
+}
+
+func open(ctx context.Context, path string, secret keyring.Secret, isTrial bool) (*Dir, Manifest, error) {
 	dir, err := openDir(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -217,7 +221,7 @@ func Open(ctx context.Context, path string, secret keyring.Secret) (*Dir, Manife
 		return nil, Manifest{}, notOurs(path, err)
 	}
 	var m Manifest
-	if err = dir.decrypt(ctx, secret); err == nil {
+	if err = dir.decrypt(ctx, secret, isTrial); err == nil {
 		m, err = dir.images().manifest()
 	}
 	if err == nil {

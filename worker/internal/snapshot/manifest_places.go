@@ -88,6 +88,9 @@ func (t *manifestText) Data(_ int64, data []byte) error {
 func (m *Manifest) Isolate(dir string) {
 	m.Spec.Volumes = slices.Clone(m.Spec.Volumes)
 	for i, v := range m.Spec.Volumes {
+		if v.Shared { // the point has no copy, so the drill covers the volume itself
+			continue
+		}
 		own := path.Join(dir, strconv.Itoa(i))
 		if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == i && c.File }) {
 			own = path.Join(own, path.Base(v.Host))

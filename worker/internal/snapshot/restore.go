@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -104,6 +105,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := <-free; err != nil {
 		return err
 	}
+	if x.From.names != nil {
+		return cmp.Or(x.Set.Wait(ctx, tried), ErrTried)
+	}
 	if err := x.Set.MayRun(ctx); err != nil {
 		return err
 	}
@@ -189,7 +193,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
 	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a hook may add to it
 	if x.Host.Drill && r.Spec.Traits().Sandboxed {
-		layers, err := x.Host.Cover(ctx, k, r.Spec)
+		layers, err := x.Host.Cover(ctx, k, r.Spec, treestate.VolumeKey)
 		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
 			return nil, err
 		}

@@ -235,11 +235,11 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 	var all []mirror.Volume
 	defer func() { files.CloseAll(all) }()
 	for _, f := range planned {
-		dir, err := from.openCopy(f.Number)
+		v, err := from.source(f.Number)
 		if err != nil {
 			return err
 		}
-		all = append(all, mirror.Volume{Number: f.Number, Dir: dir, Skip: files.Nothing, Key: from.key})
+		all = append(all, v)
 	}
 	open := func(v mirror.Copy) (mirror.Volume, error) {
 		i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })

@@ -22,12 +22,14 @@ import (
 	"drover/worker/internal/files/links"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/local"
 )
 
 // A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.
+// A trial is a drill that ends before the copy runs.
 // It runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
 // for a real workload. If the worker dies, the next one removes the drill's remains.
 
@@ -55,7 +57,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
-	own.here.DrillLog = h.here.FailedLog(name)
+	own.here.DrillLog, own.restorer.IsTrial = h.here.FailedLog(name), req.Trial
 	var saved *container.Saved
 	var was, isolated workload.Spec
 	set := joint.From(ctx)
@@ -71,6 +73,9 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		report.Age = report.Began.Sub(report.Point)
 		if report.FilesOnly = m.Contents.FilesOnly != ""; report.FilesOnly { // a copy could not be kept apart from this host
 			return errs.New(errs.Refused, "its point is intact, but no copy was started, because the point has only files: %s", m.Contents.FilesOnly)
+		}
+		if shared := m.Spec.Shared(); len(shared) > 0 && !req.Trial {
+			return errs.New(errs.Refused, "volume %s of service %s is shared: a drill would write to the files that the service uses", shared[0], name)
 		}
 		if err := checkRecovery(m); err != nil {
 			return err
@@ -92,6 +97,9 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	outdated := set != nil && errors.Is(failed, joint.ErrOtherInstant) // a newer point has just arrived
 	if set.End(failed); outdated || own.here.DrillPidTaken.Load() {
 		return report, errs.New(errs.Conflict, "%w", failed) // the coordinator asks again
+	}
+	if req.Trial {
+		return trialReport(ctx, report, set.Outcome(failed))
 	}
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
@@ -117,6 +125,23 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	return report, nil
 }
 
+// trialReport completes the report of a trial. outcome is how the restore of its set has ended. It returns an error if that
+// says nothing of whether the point can be restored.
+func trialReport(ctx context.Context, report workerapi.DrillReport, outcome error) (workerapi.DrillReport, error) {
+	switch {
+	case errors.Is(outcome, snapshot.ErrTried):
+		report.Restored = time.Since(report.Began)
+	case ctx.Err() != nil:
+		return report, ctx.Err()
+	case errors.Is(outcome, context.Canceled), errs.KindOf(outcome) == errs.Conflict && !workerapi.IsUnrestorable(outcome),
+		errors.Is(outcome, joint.ErrOtherInstant), workerapi.DamageIn(points.Reported(outcome)) != "": // verification deals with damage
+		return report, errs.New(errs.Conflict, "%w", outcome)
+	default:
+		report.Error, report.Next = cmp.Or(errs.About(outcome, errs.Unrestorable), outcome.Error()), errs.NextOf(outcome)
+	}
+	return report, nil
+}
+
 // checkRecovery fails if a recovery on this host would be refused for the places of its volumes, which a drill does not use.
 func checkRecovery(m *snapshot.Manifest) error {
 	for _, dir := range m.Spec.Carried() {
@@ -134,9 +159,6 @@ func checkRecovery(m *snapshot.Manifest) error {
 
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
 func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
-	if shared := m.Spec.Shared(); len(shared) > 0 {
-		return errs.New(errs.Refused, "volume %s of service %s is shared: a drill would write to the files that the service uses", shared[0], m.Spec.Name)
-	}
 	m.Isolate(filepath.Join(h.drillState(id), "volumes"))
 	m.Spec.Name = id
 	return address.Isolate(&m.Spec)

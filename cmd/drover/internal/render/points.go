@@ -12,6 +12,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/retention"
+	workerapi "drover/worker/api"
 )
 
 type (
@@ -36,6 +37,10 @@ func (v Points) WriteText(w io.Writer) {
 	if checked {
 		head += " VERIFIED"
 	}
+	tried := slices.ContainsFunc(v.Points, func(p api.Point) bool { return p.Trial != "" })
+	if tried {
+		head += " TRIAL"
+	}
 	for _, p := range slices.Concat(v.Points, v.Offsite) {
 		if p.Offsite != "" {
 			p.Host, p.Source = offsiteHost, OrDash(p.Source)
@@ -51,6 +56,9 @@ func (v Points) WriteText(w io.Writer) {
 		}
 		if checked {
 			row = append(row, pointState(p))
+		}
+		if tried {
+			row = append(row, OrDash(string(p.Trial)))
 		}
 		rows = append(rows, row)
 	}
@@ -152,6 +160,9 @@ func protectionFacts(w io.Writer, l api.Workload) {
 	}
 	if n := l.Newest; n != nil {
 		Fact(w, "newest point", fmt.Sprintf("%s (%s) on %s", Clock(n.Time), Since(n.Time), strings.Join(n.Hosts, ", ")))
+		if n.Trial.State != "" {
+			Fact(w, "trial", trialText(n.Trial))
+		}
 	}
 	if p := l.Status.Points; p != nil && p.Stops > 0 && screenOf(w).verbose {
 		Fact(w, "held up", fmt.Sprintf("%s by the tracker before that point's pause of %s: %s in all", Plural(p.Stops, "time"), Span(p.Pause), Span(p.Stopped)))
@@ -169,6 +180,17 @@ func protectionFacts(w io.Writer, l api.Workload) {
 			Fact(w, "earlier point", fmt.Sprintf("%s, the last before it was started afresh; drover list points %s", Clock(r.Earlier), l.Name))
 		}
 	}
+}
+
+// trialText says whether the newest point can be restored.
+func trialText(t workerapi.Trial) string {
+	switch t.State {
+	case workerapi.TrialPassed:
+		return fmt.Sprintf("passed at %s, in %s", Clock(t.Time), Span(t.Took))
+	case workerapi.TrialFailed:
+		return "FAILED at " + Clock(t.Time)
+	}
+	return "none yet"
 }
 
 // heldOutputText describes the output of a workload that is protected with --hold-output.
@@ -305,6 +327,9 @@ func (v PointProgress) line() string {
 func (v PointProgress) block() []string {
 	if w := api.Workload(v); w.HasPoint() && w.AwaitsOffsite() {
 		return []string{offsiteProgress(w)}
+	}
+	if w := api.Workload(v); w.HasPoint() && w.AwaitsTrial() {
+		return []string{v.Name + ": its restore point is being restored on trial"}
 	}
 	if api.Workload(v).HasPoint() {
 		return []string{v.Name + " has a restore point"}

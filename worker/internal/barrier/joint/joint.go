@@ -111,6 +111,16 @@ func (m *Member) named(err error) error {
 	return err
 }
 
+// Outcome returns the error of the member that has ended first with one. own is the caller's, which it has passed to End.
+func (m *Member) Outcome(own error) error {
+	if m == nil {
+		return own
+	}
+	m.group.mu.Lock()
+	defer m.group.mu.Unlock()
+	return m.group.cause
+}
+
 // AwaitRemoval reports that a drill's copy is gone, and waits until those of all members are, whether or not one has failed.
 func (m *Member) AwaitRemoval() {
 	if m != nil {

@@ -102,7 +102,7 @@ func inCopies(path string, copies []volumes.Volume) (string, error) {
 	for range mostLinks {
 		var dir, rest string
 		for _, v := range outerFirst(copies) {
-			if mounts.Below(v.Inside, at) {
+			if !v.Shared && mounts.Below(v.Inside, at) {
 				dir, rest = v.At(), strings.TrimPrefix(at, v.Inside)
 			}
 		}

@@ -72,6 +72,10 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set
 			}
 		}
 		for _, v := range outerFirst(r.Place.Volumes) {
+			if v.Shared {
+				w.cover(v.Host)
+				continue
+			}
 			for _, part := range volumes.Members(v.At()) {
 				if files.Exists(part) {
 					w.bind(part, v.Inside+strings.TrimPrefix(part, v.At()))

@@ -54,13 +54,17 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		return err
 	}
 	for i, v := range was.Volumes {
-		spec.Volumes[i].Host = filepath.Join(all[0].dir, v.Host)
+		if !v.Shared {
+			spec.Volumes[i].Host = filepath.Join(all[0].dir, v.Host)
+		}
 	}
 	set.Sees = map[string]string{}
 	var addresses []netip.Addr
 	for _, m := range all {
 		for _, v := range m.volumes {
-			set.Sees[v.Host] = filepath.Join(all[0].dir, v.Host)
+			if !v.Shared {
+				set.Sees[v.Host] = filepath.Join(all[0].dir, v.Host)
+			}
 		}
 		addresses = append(addresses, m.inside.Addr(), m.address)
 	}

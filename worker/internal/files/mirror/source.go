@@ -106,6 +106,8 @@ type Volume struct {
 	About string
 	// Key is the key of the local files, or nil if they are not encrypted. The stream carries plain content.
 	Key *atrest.Key
+	// Hollow lets Unpack give large files only their size, unless they are programs or libraries.
+	Hollow bool
 	// Watched is true for a tmpfs whose mapped writes Writers tracks through a Watch.
 	Watched bool
 	// Inventory, if it is not nil, learns what Apply changes in an encrypted copy. At is the volume's path in it.

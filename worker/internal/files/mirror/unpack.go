@@ -93,6 +93,9 @@ func (u *unpacking) plan(e *entry) error {
 	case e.kind() != unix.S_IFREG:
 		u.content = append(u.content, task{0, setOn})
 		return nil
+	case u.from.Hollow && size > largestSolid && !u.isProgram(e.path):
+		u.leaves = append(u.leaves, setOn)
+		return u.do(create)
 	case size <= atrest.SegmentSize:
 		u.content = append(u.content, task{0, func() error {
 			if err := u.fill(create, 0); err != nil {
@@ -113,6 +116,21 @@ func (u *unpacking) plan(e *entry) error {
 		u.content = append(u.content, task{turn, func() error { return u.fill(record{Do: doFile, Path: e.path, Size: size}, segment) }})
 	}
 	return cmp.Or(err, u.do(create))
+}
+
+// largestSolid is the size up to which a file keeps its content despite Volume.Hollow.
+const largestSolid = 64 << 10
+
+// isProgram reports whether a file is in the ELF format, or cannot be read.
+func (u *unpacking) isProgram(path string) bool {
+	in, err := u.open(path)
+	if err != nil {
+		return true
+	}
+	defer in.OS().Close()
+	var magic [4]byte
+	_, err = in.ReadAt(magic[:], 0)
+	return err != nil || string(magic[:]) == "\x7fELF"
 }
 
 // unpacked is the number of the temporary name by which Unpack links. A pass uses none below 0.

@@ -6,7 +6,7 @@
 // (layout.go): the tree's files, its memory as a file (Memory), and CRIU's images of everything else.
 //
 // An encrypted point has a seal, which authenticates all of it (seal.go). The store reads its points again and again
-// (verify.go), and repairs or reports what is damaged (damage.go).
+// (verify.go), and repairs or reports what is damaged (damage.go). It says which of them need a trial (trial.go).
 //
 // A Store has one value of type kept for each workload. Its parts each have one job: follower (copies.go), history
 // (older.go, packed.go), lastPoints (epochs.go), uploader (upload.go) and notebook (notes.go).

@@ -86,6 +86,10 @@ type kept struct {
 	// progress.
 	waiting int
 	stop    context.CancelFunc
+	// trials and untriedSince are described in trial.go. endTrial cancels the last trial, and waits for its end. It may be nil.
+	trials       trials
+	untriedSince time.Time
+	endTrial     func()
 	// stopRemoval cancels the last removeRemainsAfter. It may be nil.
 	stopRemoval context.CancelFunc
 }
@@ -283,6 +287,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		for _, p := range all {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)
 		}
+		sum.Trial = k.trialLocked(newest)
 		s.verifier.summarizeLocked(k, &sum, newest, all)
 		out = append(out, sum)
 	}
@@ -322,7 +327,11 @@ func (s *Store) Use(dir string, secret keyring.Secret) (at string, release func(
 	if k.waiting++; k.stop != nil {
 		k.stop()
 	}
+	endTrial := k.endTrial
 	s.mu.Unlock()
+	if endTrial != nil {
+		endTrial()
+	}
 	k.copying.Lock()
 	defer k.copying.Unlock()
 	s.mu.Lock()

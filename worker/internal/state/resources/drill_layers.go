@@ -23,8 +23,8 @@ import (
 // Cover puts private overlay layers over the host file systems that a drill's tree sees. Without them it would affect
 // local programs: CRIU removes existing sockets that have the same names as the tree's. The layers live in the keeper's
 // mount namespace and end with it. Where an overlay is impossible, the mount is read-only. Cover returns the external
-// mounts for the engine.
-func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (external []string, err error) {
+// mounts for the engine, also those of shared volumes, which volumeKey names.
+func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec, volumeKey func(int) string) (external []string, err error) {
 	paths, err := h.Sees(s)
 	if err != nil {
 		return nil, err
@@ -57,6 +57,16 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 				return errs.New(errs.Failed, "over %s: %w", path, err)
 			}
 			external = append(external, "mnt["+engine.SamePath+path+"]:"+at)
+		}
+		for i, v := range s.Volumes {
+			if !v.Shared {
+				continue
+			}
+			at, err := Layer(v.Host, filepath.Join(dir, "shared", strconv.Itoa(i)))
+			if err != nil {
+				return errs.New(errs.Failed, "over %s: %w", v.Host, err)
+			}
+			external = append(external, "mnt["+volumeKey(i)+"]:"+at)
 		}
 		return nil
 	})

@@ -22,6 +22,8 @@ type Stored struct {
 	Links   []workerapi.VolumeLink
 	// Open opens their copy.
 	Open func() (mirror.Volume, error)
+	// Needs is nil except in a trial. There it reports whether the restore needs a path, and the copy has no others.
+	Needs func(path string) bool
 }
 
 // unpack decides about a checkpoint's offers, and fills the arrival's copy with those that are wanted. Nobody is asked: in a
@@ -38,7 +40,13 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 	a := c.newArrival(t, outline)
 	a.began = outline.Time
 	for _, o := range outline.Offers {
+		if stored.Needs != nil && !stored.Needs(string(o.Path)) {
+			continue
+		}
 		v, err := t.judge(o)
+		if stored.Needs != nil && v.mode == install.Exact { // it would remove all that the copy lacks
+			v.mode = install.Replace
+		}
 		if v.outcome == conflict || v.mode == install.Match {
 			v, err = verdict{outcome: take, mode: install.Add}, nil
 			if o.Claim != unclaimed && t.userOf(o) == "" {
@@ -60,7 +68,8 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 		return a, err
 	}
 	defer from.Dir.Close()
-	from.Skip = func(name string) bool { return name != "." && !a.paths.Meets(absolute(name)) }
+	skip := from.Skip
+	from.Skip = func(name string) bool { return name != "." && (skip(name) || !a.paths.Meets(absolute(name))) }
 	return a, files.Unpack(ctx, []mirror.Volume{from}, func(mirror.Copy) (mirror.Volume, error) { return files.Dir{Host: a.merge.Copy}.OpenCopy() })
 }
 

@@ -3,6 +3,7 @@ package restores
 import (
 	"log/slog"
 
+	"drover/engine/track/inject"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree/pidns"
 	"drover/worker/internal/tree/pids"
@@ -26,4 +27,16 @@ func PlanPids(log *slog.Logger, r *records.Record, wanted []int) {
 	if err != nil {
 		log.Warn("new processes may take an incoming tree's pids", "error", err)
 	}
+}
+
+// planPids is PlanPids for a restore. A trial always gets a namespace if it can: a move or a recovery may need the same pids
+// meanwhile.
+func (rs *Restorer) planPids(r *records.Record, wanted []int) {
+	if rs.IsTrial && inject.Supported && len(wanted) > 0 {
+		if here, err := pids.Read(); err == nil && here.FitInNamespace(wanted) {
+			r.Place.PidCounter = pidns.Counter(wanted)
+			return
+		}
+	}
+	PlanPids(rs.Log, r, wanted)
 }

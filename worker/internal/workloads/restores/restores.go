@@ -41,6 +41,8 @@ type Restorer struct {
 	Local    *local.Controller
 	// ForDrill gets the local files instead of Local. It is nil except in a drill.
 	ForDrill func(context.Context, local.Stored) error
+	// IsTrial makes each restore a trial, which ends with snapshot.ErrTried at best.
+	IsTrial bool
 
 	// Features returns what this host's CRIU can do.
 	Features func(context.Context) engine.Features
@@ -81,7 +83,11 @@ func (rs *Restorer) RestoreAs(
 		return e.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
 			WithNext("%s", old.State.HowToStop(name))
 	}
-	images, m, err := snapshot.Open(ctx, dir, key)
+	open := snapshot.Open
+	if rs.IsTrial {
+		open = snapshot.OpenForTrial
+	}
+	images, m, err := open(ctx, dir, key)
 	if err != nil {
 		return workload.Status{}, err
 	}
@@ -105,7 +111,7 @@ func (rs *Restorer) RestoreAs(
 		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: rs.Registry.Boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
 	}
 	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
-		PlanPids(rs.Log, &r, images.Pids())
+		rs.planPids(&r, images.Pids())
 	}
 	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files
 		m.Attached, m.Local = nil, nil
@@ -113,6 +119,9 @@ func (rs *Restorer) RestoreAs(
 	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
 	defer done()
 	stored := local.Stored{Outline: m.LocalOutline(), Links: m.Links, Open: images.OpenLocal}
+	if rs.IsTrial {
+		stored.Needs = images.Needs
+	}
 	localNotes, localDone, err := rs.Local.Restore(ctx, r, joint.From(ctx).Names(), stored)
 	defer localDone()
 	if rs.ForDrill != nil {
