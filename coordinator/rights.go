@@ -52,7 +52,7 @@ func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOption
 	return err
 }
 
-// Drills leaves out what the commands of probes have printed, unless the caller may read logs.
+// Drills leaves out what the commands of probes and rehearsed units have printed, unless the caller may read logs.
 func (s service) Drills(ctx context.Context, name string) ([]api.Drill, error) {
 	all, err := s.drills.Drills(ctx, name)
 	if base.MayReadLogs(ctx, s.node) {
@@ -62,6 +62,10 @@ func (s service) Drills(ctx context.Context, name string) ([]api.Drill, error) {
 		all[i].Results = slices.Clone(all[i].Results) // the record shares them
 		for j := range all[i].Results {
 			result := &all[i].Results[j]
+			if result.Start != nil {
+				start := *result.Start
+				start.Said, result.Start = "", &start
+			}
 			result.Probes = slices.Clone(result.Probes)
 			for k, p := range result.Probes {
 				if len(p.Probe.Command) > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,6 +31,8 @@ var pageDoctor = page{
 
 With --unit, --container, --cgroup or --pid, it checks an unmanaged service without adopting it. Give the flags that drover adopt would get. SERVICE is then optional, and is the name that it would have.
 
+--rehearse also shows that the set would come up at its next start there. It copies the files to the target, starts the units under systemd on a throw-away copy of that host, without a network, and waits for their TCP ports. The services run on meanwhile. Commands of drover run and containers are not rehearsed.
+
 The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as devices and userfaultfd.
 
 Data files that are open or mapped outside volumes must be identical on the target. Files that the service writes must be in a volume. A volume must not be used by another service or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
@@ -45,6 +48,7 @@ drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO
 
 func (a *app) cmdDoctor() *cobra.Command {
 	var to string
+	var rehearse bool
 	var mode migration.Mode
 	var set api.SetRequest
 	var tree treeFlags
@@ -60,6 +64,8 @@ func (a *app) cmdDoctor() *cobra.Command {
 			return badUse(cmd, "--%s is for an unmanaged service: give --unit, --container, --cgroup or --pid", treeFlagNames[misplaced])
 		case named && setRequest(set) != nil:
 			return badUse(cmd, "--with and --alone are for a managed service; an unmanaged one is checked alone")
+		case named && rehearse:
+			return badUse(cmd, "--rehearse is for a managed service: adopt it first, which does not disturb it")
 		case to == "":
 			return badUse(cmd, "--to is missing: give a host, or anywhere")
 		case named && len(args) == 0:
@@ -82,6 +88,9 @@ func (a *app) cmdDoctor() *cobra.Command {
 			}
 			options := workerapi.MoveOptions{Mode: mode, ResetConnections: tree.given.ResetConnections}
 			report, err = a.examine(ctx, c, api.MigrateRequest{Workload: args[0], To: to, Options: options, Set: setRequest(set)})
+			if err == nil && rehearse {
+				report, err = a.rehearse(ctx, c, report, set)
+			}
 		} else {
 			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to, Mode: mode})
 		}
@@ -103,10 +112,27 @@ func (a *app) cmdDoctor() *cobra.Command {
 	tree.add(cmd.Flags())
 	cmd.Flag("fallback").Usage = "with cold, check a cold move if a live one is refused"
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
+	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "also start its units afresh on a throw-away copy of the target")
 	cmd.Flags().StringVar((*string)(&mode), "mode", "", modeUsage)
 	cmd.Flags().StringSliceVar(&set.With, "with", nil, "check the move as if this service were in its set (repeatable, or a list)")
 	cmd.Flags().BoolVar(&set.Alone, "alone", false, "check a move without the other services of its set, and those that it talks to")
 	return cmd
+}
+
+// rehearse adds a rehearsal of the next start to a report, unless that refuses the move already.
+func (a *app) rehearse(ctx context.Context, c *cluster, r api.DoctorReport, set api.SetRequest) (api.DoctorReport, error) {
+	if r.Verdict == workerapi.NoGo {
+		a.Say("the next start is not rehearsed until the move is allowed")
+		return r, nil
+	}
+	a.Say("copying the files to %s, to rehearse the next start there", r.Target)
+	all := slices.Concat([]string{r.Workload}, set.With, slices.Sorted(maps.Keys(r.Volumes)))
+	findings, err := c.Rehearse(ctx, api.RehearseRequest{Workloads: all, To: r.Target, Alone: set.Alone})
+	r.Findings = append(r.Findings, findings...)
+	if slices.ContainsFunc(findings, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo }) {
+		r.Verdict = workerapi.NoGo
+	}
+	return r, err
 }
 
 // withResets returns a report as it holds for a move with --reset-connections.

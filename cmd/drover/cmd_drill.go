@@ -21,6 +21,8 @@ var pageDrill = page{
 
 A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy has to accept a connection on each TCP port on which it listens.
 
+Then the drill rehearses the next start: the set's units start afresh on the point's files, in a throw-away copy of that host, and must listen on their ports again. Commands of drover run and containers are not rehearsed.
+
 The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover list drills shows earlier reports.`,
 	more: `Services with shared volumes cannot be drilled, because the copy would write to files in use.
 

@@ -128,6 +128,10 @@ type Calls interface {
 	// workloads.
 	//drover:call POST /v1/drills NeedOperator
 	Drill(ctx context.Context, req DrillRequest, f func(DrillProgress) error) error
+	// Rehearse copies the files of workloads and their sets to a host, starts their units afresh on a throw-away copy of
+	// that host, and returns a finding for each. It changes nothing.
+	//drover:call POST /v1/rehearsals NeedOperator
+	Rehearse(ctx context.Context, req RehearseRequest) ([]workerapi.Finding, error)
 	// ScheduleDrill records a plan that drills on a cron schedule (as PlanSpec.Cron). SteerPlan controls it like any
 	// plan.
 	//drover:call POST /v1/plans/{name}/drill {cron drill} NeedOperator

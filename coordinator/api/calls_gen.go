@@ -67,6 +67,7 @@ var table = call.Table[Calls]{
 	{Name: "CheckRecover", Method: Calls.CheckRecover, Pattern: "POST /v1/recoveries/check", Need: string(NeedOperator)},
 	{Name: "Probe", Method: Calls.Probe, Pattern: "POST /v1/workloads/{name}/probe", Need: string(NeedOperator)},
 	{Name: "Drill", Method: Calls.Drill, Pattern: "POST /v1/drills", Need: string(NeedOperator)},
+	{Name: "Rehearse", Method: Calls.Rehearse, Pattern: "POST /v1/rehearsals", Need: string(NeedOperator)},
 	{Name: "ScheduleDrill", Method: Calls.ScheduleDrill, Pattern: "POST /v1/plans/{name}/drill", Fields: []string{"cron", "drill"}, Need: string(NeedOperator)},
 	{Name: "Migrate", Method: Calls.Migrate, Pattern: "POST /v1/migrations", Need: string(NeedMover)},
 	{Name: "AbortMigration", Method: Calls.AbortMigration, Pattern: "POST /v1/migrations/{id}/abort", Fields: []string{"reason"}, Need: string(NeedMover)},
@@ -279,6 +280,9 @@ func (via proxy) Probe(ctx context.Context, name string, p Probing) (workerapi.P
 }
 func (via proxy) Drill(ctx context.Context, req DrillRequest, f func(DrillProgress) error) error {
 	return call.Do(ctx, via.Proxy, "Drill", &req, &f)
+}
+func (via proxy) Rehearse(ctx context.Context, req RehearseRequest) ([]workerapi.Finding, error) {
+	return call.Get[[]workerapi.Finding](ctx, via.Proxy, "Rehearse", &req)
 }
 func (via proxy) ScheduleDrill(ctx context.Context, plan, cron string, req DrillRequest) (Plan, error) {
 	return call.Get[Plan](ctx, via.Proxy, "ScheduleDrill", &plan, &cron, &req)

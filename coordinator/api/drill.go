@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -142,4 +143,24 @@ type DrillResult struct {
 type DrillProgress struct {
 	Drill string `json:"drill"` // its ID
 	DrillResult
+}
+
+// RehearseRequest asks whether workloads would come up at their next start on a host, after a move there.
+type RehearseRequest struct {
+	Workloads []string `json:"workloads"`
+	To        string   `json:"to" drover:"host"`
+	Alone     bool     `json:"alone,omitempty"` // leaves the other members of their sets out
+}
+
+// StartText says how the rehearsal of a workload's next start has gone, without its log.
+func StartText(r workerapi.Rehearsal) string {
+	switch {
+	case r.Skipped != "":
+		return "not rehearsed: " + r.Skipped
+	case r.Error != "":
+		return r.Unit + " does not come up: " + r.Error
+	case len(r.Ports) == 0:
+		return r.Unit + " starts, and stays up"
+	}
+	return r.Unit + " starts, and listens on TCP " + strings.Trim(fmt.Sprint(r.Ports), "[]")
 }

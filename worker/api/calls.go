@@ -157,6 +157,17 @@ type Calls interface {
 	// order.
 	//drover:call POST /v1/sets/drill
 	DrillSet(ctx context.Context, req SetDrill) ([]DrillReport, error)
+	// Rehearse starts the members' units afresh on a throw-away copy of this host, and removes that. The results are in
+	// the request's order.
+	//drover:call POST /v1/sets/rehearse
+	Rehearse(ctx context.Context, req RehearsalRequest) ([]Rehearsal, error)
+	// SendFiles sends a running workload's files, as a move would take them, in pieces for StageFiles.
+	//drover:call POST /v1/workloads/{name}/send-files
+	SendFiles(ctx context.Context, name string, send func([]byte) error) error
+	// StageFiles returns a stream that takes those pieces, and then answers with a Staged in JSON. The host keeps the files
+	// until the stream is closed.
+	//drover:call POST /v1/sets/stage
+	StageFiles(ctx context.Context) (io.ReadWriteCloser, error)
 	// Restart ends a running tree as Stop does, and returns when the next one has lasted a second or has
 	// failed. The epoch stays. It fails with errs.Refused if nothing knows how to start the tree.
 	//drover:call POST /v1/workloads/{name}/restart {signal=0 grace_ns}

@@ -51,6 +51,9 @@ var table = call.Table[Calls]{
 	{Name: "StartOnFiles", Method: Calls.StartOnFiles, Pattern: "POST /v1/workloads/{name}/start-on-files"},
 	{Name: "RestoreSet", Method: Calls.RestoreSet, Pattern: "POST /v1/sets/restore"},
 	{Name: "DrillSet", Method: Calls.DrillSet, Pattern: "POST /v1/sets/drill"},
+	{Name: "Rehearse", Method: Calls.Rehearse, Pattern: "POST /v1/sets/rehearse"},
+	{Name: "SendFiles", Method: Calls.SendFiles, Pattern: "POST /v1/workloads/{name}/send-files"},
+	{Name: "StageFiles", Method: Calls.StageFiles, Pattern: "POST /v1/sets/stage"},
 	{Name: "Restart", Method: Calls.Restart, Pattern: "POST /v1/workloads/{name}/restart", Fields: []string{"signal=0", "grace_ns"}},
 	{Name: "Update", Method: Calls.Update, Pattern: "POST /v1/workloads/{name}/update", ByHand: serveUpdate},
 	{Name: "Release", Method: Calls.Release, Pattern: "POST /v1/workloads/{name}/release", Fields: []string{"epoch"}},
@@ -193,6 +196,15 @@ func (via proxy) RestoreSet(ctx context.Context, req SetRestore) ([]workload.Sta
 }
 func (via proxy) DrillSet(ctx context.Context, req SetDrill) ([]DrillReport, error) {
 	return call.Get[[]DrillReport](ctx, via.Proxy, "DrillSet", &req)
+}
+func (via proxy) Rehearse(ctx context.Context, req RehearsalRequest) ([]Rehearsal, error) {
+	return call.Get[[]Rehearsal](ctx, via.Proxy, "Rehearse", &req)
+}
+func (via proxy) SendFiles(ctx context.Context, name string, send func([]byte) error) error {
+	return call.Do(ctx, via.Proxy, "SendFiles", &name, &send)
+}
+func (via proxy) StageFiles(ctx context.Context) (io.ReadWriteCloser, error) {
+	return call.Get[io.ReadWriteCloser](ctx, via.Proxy, "StageFiles")
 }
 func (via proxy) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
 	return call.Get[workload.Status](ctx, via.Proxy, "Restart", &name, &grace)

@@ -103,6 +103,8 @@ type DrillReport struct {
 	Next     string        `json:"next,omitempty"`  // how to fix it
 	// FilesOnly says that the point has no processes, and was only read. Error then says why, and nothing has failed.
 	FilesOnly bool `json:"files_only,omitempty"`
+	// Start is the rehearsal of its next start, or nil if the drill has ended before. The leader sets it.
+	Start *Rehearsal `json:"next_start,omitempty"`
 }
 
 // ProbeResult is the result of one probe.

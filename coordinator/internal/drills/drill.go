@@ -374,6 +374,12 @@ func brief(r workerapi.DrillReport) workerapi.DrillReport {
 		said := r.Probes[i].Said
 		r.Probes[i].Said = strings.ToValidUTF8(said[max(0, len(said)-briefSaid):], "")
 	}
+	if r.Start != nil {
+		start := *r.Start
+		start.Ports, start.Error = start.Ports[:min(len(start.Ports), api.MaxProbes)], head(start.Error, briefError)
+		start.Said = strings.ToValidUTF8(start.Said[max(0, len(start.Said)-briefError):], "")
+		r.Start = &start
+	}
 	return r
 }
 

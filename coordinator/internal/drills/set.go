@@ -101,10 +101,11 @@ func (d *drill) at(ctx context.Context, set []member, first api.Point) error {
 	if err != nil {
 		return err
 	}
+	err = d.rehearseSet(ctx, set, first.Host, reports)
 	for i, m := range set {
 		d.store(m, first.Host, reports[i])
 	}
-	return nil
+	return err
 }
 
 // store puts a member's host and report into its result, without telling the caller.

@@ -47,3 +47,16 @@ func (s service) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]worker
 	}
 	return reports, errors.Join(failures...)
 }
+
+// Rehearse implements workerapi.Calls. It keeps the restore points unchanged while they are in use.
+func (s service) Rehearse(ctx context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error) {
+	for i, m := range req.Members {
+		dir, release, err := s.kept.Use(m.Dir, m.Key)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+		req.Members[i].Dir = dir
+	}
+	return s.workloads.Rehearse(ctx, req)
+}

@@ -47,6 +47,7 @@ type Workloads interface {
 	Pin(ctx context.Context, name string) error
 	Unprotected(ctx context.Context, name string) error
 	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
+	Rehearse(ctx context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error)
 	Filled(name string)
 
 	Close()
@@ -75,6 +76,8 @@ type workloadCalls interface {
 	Rearm(ctx context.Context, req workerapi.RearmRequest) (workerapi.Disarmed, error)
 	Data(ctx context.Context, dirs []string) ([]workerapi.DataSeen, error)
 	Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error)
+	SendFiles(ctx context.Context, name string, send func([]byte) error) error
+	StageFiles(ctx context.Context) (io.ReadWriteCloser, error)
 	Unmanaged(ctx context.Context) ([]workerapi.Service, error)
 	Stale(ctx context.Context) (map[string][]string, error)
 }

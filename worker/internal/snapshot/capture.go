@@ -191,13 +191,18 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	if r.State != workload.Stopped {
 		m.KeepStopped = resources.StoppedIn(r.Pids())
 	}
-	for _, d := range c.list().Distinct() {
-		m.Copies = append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
-	}
+	m.Copies = c.copiesOfFiles()
 	options = c.beforeDump(r, options)
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()
 	return m
+}
+
+func (c *capture) copiesOfFiles() (all []fileCopy) {
+	for _, d := range c.list().Distinct() {
+		all = append(all, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
+	}
+	return all
 }
 
 // dump writes the images, and returns while the tree is held. What has changed since the last round is copied meanwhile.

@@ -94,6 +94,9 @@ type Manifest struct {
 	// InMemory lists the tmpfs mounts whose files a restore point holds. Other checkpoints have them in CRIU's images.
 	InMemory []files.Tmpfs `json:"in_memory,omitempty"`
 
+	// Staged is nil unless these are only the files for a rehearsal.
+	Staged *staged `json:"staged,omitempty"`
+
 	// Unmounted are the volumes that a drill mounts and the images have no mounts for, by their paths in the tree.
 	Unmounted []string `json:"-"`
 	// FilesOnly says that a restore is to leave the processes out.

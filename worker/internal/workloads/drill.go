@@ -24,6 +24,7 @@ import (
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/local"
 )
@@ -36,6 +37,12 @@ import (
 func (h *Host) drillState(id string) string { return filepath.Join(h.cfg.StateDir, "drills", id) }
 func (h *Host) drillRun(id string) string   { return filepath.Join(h.cfg.RunDir, "drills", id) }
 
+func newDrillID() string {
+	var random [4]byte
+	rand.Read(random[:]) // never fails
+	return "drill-" + hex.EncodeToString(random[:])
+}
+
 // Drill restores a workload from a restore point in isolation, probes it, and removes it again.
 func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (report workerapi.DrillReport, err error) {
 	for _, p := range req.Probes {
@@ -44,9 +51,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 	}
 	report = workerapi.DrillReport{Workload: name, Began: time.Now().UTC()}
-	var random [4]byte
-	rand.Read(random[:]) // never fails
-	id := "drill-" + hex.EncodeToString(random[:])
+	id := newDrillID()
 	own, err := h.openDrill(ctx, id)
 	if err != nil {
 		return report, errs.New(errs.KindOf(err), "begin a drill of service %s: %w", name, err)
@@ -187,7 +192,18 @@ func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
 	if err != nil { // keep the records, which a retry needs
 		return err
 	}
-	err = errors.Join(os.RemoveAll(h.drillRun(id)), os.RemoveAll(h.drillState(id)))
+	return h.removeDrill(ctx, id)
+}
+
+// removeDrill removes the cgroup and the directories of a drill or rehearsal.
+func (h *Host) removeDrill(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	group := cgroup.For(h.here.Mount, id)
+	if err := cmp.Or(group.Kill(ctx), group.Remove(ctx)); err != nil {
+		return err
+	}
+	err := errors.Join(os.RemoveAll(h.drillRun(id)), os.RemoveAll(h.drillState(id)))
 	_ = os.Remove(filepath.Dir(h.drillRun(id))) // unless there are others
 	_ = os.Remove(filepath.Dir(h.drillState(id)))
 	return err

@@ -25,7 +25,7 @@ func (v Doctor) WriteText(w io.Writer) {
 			f.Check = "processes"
 		}
 		switch {
-		case f.Shown() != workerapi.Go || screenOf(w).verbose:
+		case f.Shown() != workerapi.Go || screenOf(w).verbose || f.Check == workerapi.CheckStart:
 			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})
 		case f.Check == workerapi.CheckPause:
 			pause = append(pause, f.Host+": "+f.Detail)

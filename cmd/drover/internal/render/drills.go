@@ -124,9 +124,13 @@ func (v Drill) WriteText(w io.Writer) {
 		fmt.Fprintln(w)
 		Table(w, "SERVICE PROBE ANSWER", asked)
 	}
+	v.writeStarts(w)
 	for _, r := range v.Results {
 		if r.Error != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", r.Workload, OneLine(r.Error))
+		}
+		if r.Start != nil && r.Start.Said != "" {
+			fmt.Fprintf(w, "  its log ends: %s\n", OneLine(r.Start.Said))
 		}
 		if late := LateText(api.Drill(v), r); late != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", r.Workload, late)
@@ -134,6 +138,20 @@ func (v Drill) WriteText(w io.Writer) {
 		if r.Next != "" {
 			fmt.Fprintf(w, "  → %s\n", OneLine(r.Next))
 		}
+	}
+}
+
+// writeStarts writes how the rehearsals of the next start have gone.
+func (v Drill) writeStarts(w io.Writer) {
+	var rows [][]string
+	for _, r := range v.Results {
+		if r.Start != nil {
+			rows = append(rows, []string{r.Workload, OneLine(api.StartText(*r.Start))})
+		}
+	}
+	if len(rows) > 0 {
+		fmt.Fprintln(w)
+		Table(w, "SERVICE NEXT-START", rows)
 	}
 }
 

@@ -1,6 +1,8 @@
 // Package drill is the driver for drills of adopted trees and containers. A drill tests a restore point by running an
 // isolated copy of the workload. No service or container manager knows the copy, and it changes no file of its host:
 // its writes go to overlays, which are mounted in its keeper's namespace and end with the keeper.
+//
+// A Machine (machine.go) is the same kind of copy with a systemd of its own, in which units start afresh.
 package drill
 
 import (

@@ -48,6 +48,15 @@ func (t Tree) AskPorts(ctx context.Context, within time.Duration, began time.Tim
 	return all, err
 }
 
+// Ports returns the TCP ports on which the tree listens, sorted.
+func (t Tree) Ports() (ports []int, _ error) {
+	all, err := t.listeners()
+	for _, l := range all {
+		ports = append(ports, int(l.Local.Port()))
+	}
+	return slices.Compact(ports), err
+}
+
 // listeners returns the tree's listening sockets by port, and for each port those of IPv4 first. The members of a set may
 // share a network namespace.
 func (t Tree) listeners() ([]socktab.TCP, error) {
