@@ -80,3 +80,13 @@ func (h *fakeWorker) Probe(
 		return r, nil
 	})
 }
+
+// Rehearse finds that every unit starts.
+func (h *fakeWorker) Rehearse(_ context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error) {
+	return call(h, "Rehearse", func() (all []workerapi.Rehearsal, _ error) {
+		for _, m := range req.Members {
+			all = append(all, workerapi.Rehearsal{Unit: m.Name + ".service"})
+		}
+		return all, nil
+	})
+}

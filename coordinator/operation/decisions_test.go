@@ -146,3 +146,29 @@ func TestAnAdvisedRecoveryKeepsAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestProtectWaitsForTheTrialOfItsOwnPointAndReportsIt(t *testing.T) {
+	first := time.Now()
+	for _, c := range []struct {
+		trial  workerapi.Trial
+		point  time.Time
+		code   string
+		isOver bool
+	}{
+		{workerapi.Trial{}, first, "", true}, // its host makes none
+		{workerapi.Trial{State: workerapi.TrialNone}, first, "", false},
+		{workerapi.Trial{State: workerapi.TrialPassed}, first, "", true},
+		{workerapi.Trial{State: workerapi.TrialPassed}, first.Add(-time.Second), "", false}, // of an earlier run
+		{workerapi.Trial{State: workerapi.TrialFailed, Error: "no file"}, first, reason.PointUnrestorable, true},
+		{workerapi.Trial{State: workerapi.TrialNone, Error: "no room"}, first, reason.PointUntried, true},
+	} {
+		w := api.Workload{Name: "web", Newest: &api.NewestPoint{Time: c.point, Trial: c.trial}}
+		w.Reasons = []reason.Reason{{Code: c.code, Text: c.trial.Error}}
+		if got := isTried(w, first); got != c.isOver {
+			t.Errorf("%+v: the wait is over: %v", c, got)
+		}
+		if err := unproven(w); (err != nil) != (c.code != "") || err != nil && !strings.Contains(err.Error(), c.trial.Error) {
+			t.Errorf("%+v: it ends with %v", c, err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
@@ -17,6 +18,14 @@ func TestHealthIsNotOKWithADamagedOrUnverifiedPoint(t *testing.T) {
 	for _, code := range []string{reason.OlderDamaged, reason.PointsUnverified} {
 		if severities[code].is != api.HealthWarning {
 			t.Errorf("%s is no warning", code)
+		}
+	}
+}
+
+func TestHealthIsNotOKWithAPointThatHasFailedOrHadNoTrial(t *testing.T) {
+	for code, want := range map[string]api.Severity{reason.PointUnrestorable: api.HealthError, reason.PointUntried: api.HealthWarning} {
+		if got := SeverityOf(reason.Reason{Code: code}, time.Now()); got != want {
+			t.Errorf("%s is %s", code, got)
 		}
 	}
 }

@@ -32,6 +32,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		return forPrevious(v.(Change))
 	}, "Spec.accepted", "Operator.logs", "Lease.guarantors", "LeaseReissue.guarantors", "Expiry.revoked",
 		"PlanSpec.split", "PlanSpec.dry_run", // a maintenance without split gives none to its plans, and a dry run is not recorded
+		"Recovery.unrestorable", "DrillResult.next_start", // neither is recorded before the level rises
 		"Workload.rank",                                      // no workload has one before the level rises
 		"Warning.decision", "Warning.code", "Warning.member", // a plan's warnings are shown, and never recorded
 	)

@@ -96,6 +96,8 @@ var slowTests = testList{
 	"testenv/e2e/programs": {
 		"TestAComposeProjectMovesAsASet",
 		"TestAColdMemberStartsBesideItsLiveServer",
+		"TestADrillRehearsesTheNextStart",
+		"TestAPointThatCannotBeRestoredIsReportedAndItsSetStartsOnItsFiles",
 		"TestAContainerAndAUnitMoveLiveAndCold",
 		"TestADatabaseLivesThroughDrawnEvents",
 		"TestAHardenedServiceMovesAndIsConfinedAsBefore",

@@ -29,7 +29,7 @@ func (ds *Drills) whyUnrehearsed(w record.Workload) string {
 	case w.Spec.IsContainer():
 		return "it is a container, whose manager does not run in the copy"
 	case w.Spec.Kind != workload.Adopt:
-		return "it is a command of drover run, and has no unit"
+		return "drover starts it itself, without a unit"
 	case slices.Contains(w.Spec.Accepted, startDecision(w.Name)):
 		return "that was accepted"
 	case ds.node.Level() <= protocol.Previous:

@@ -219,13 +219,13 @@ func (ds *Drills) hasChanged(was record.Workload, host string) bool {
 	return err != nil || w.Epoch != was.Epoch || !isTriedOn(w, host) || ds.fleet.Silent(w.Owner, time.Now())
 }
 
-// TrialOf returns what the point hosts say of a live workload's newest point, and the problems in that. A failure on one host
-// outweighs the others' results. It does not read the record.
+// TrialOf returns what the point hosts say of a live workload's newest point, and the problems in that. The worst result
+// counts. It does not read the record.
 func (ds *Drills) TrialOf(w record.Workload, now time.Time) (out workerapi.Trial, problems []reason.Reason) {
 	if w.Points == nil {
 		return out, nil
 	}
-	weight := []workerapi.TrialState{"", workerapi.TrialNone, workerapi.TrialPassed, workerapi.TrialFailed}
+	weight := []workerapi.TrialState{"", workerapi.TrialPassed, workerapi.TrialNone, workerapi.TrialFailed}
 	for _, host := range w.Points.To {
 		kept := ds.fleet.Kept(host, w.Name)
 		if kept.Epoch != w.Epoch || ds.fleet.Silent(host, now) {

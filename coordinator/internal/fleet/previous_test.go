@@ -17,5 +17,7 @@ func TestEachFieldThatAHostOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 			return v
 		}
 		return v
-	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting", "Needs.versions", "PrepareOrder.hosts", "PrepareOrder.unattended")
+	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting", "Needs.versions", "PrepareOrder.hosts", "PrepareOrder.unattended",
+		"DrillRequest.trial", "MemberDrill.trial", // only a host that has asked for a trial gets this
+	)
 }

@@ -56,7 +56,7 @@ func saysAll(t *testing.T, a fixture.Answer, code int, texts ...string) {
 var (
 	startsWell = []string{
 		"nginx.service starts, and listens on TCP 80", "redis-server.service starts, and listens on TCP 6379",
-		"not rehearsed: it is a command of drover run",
+		"not rehearsed: drover starts it itself",
 	}
 	lacksItsFile = []string{"nginx.service does not come up", "/etc/site/headers.conf", "redis-server.service starts"}
 )
