@@ -108,6 +108,8 @@ func TestATrialLeavesASharedVolumeAlone(t *testing.T) {
 		t.Errorf("the trial has changed\n%s\ninto\n%s", before, after)
 	}
 
+	soon(t, s.Beta, "test ! -e /common") // its mount point
+
 	t.Log("the next run has its own trial")
 	on(t, s.Alpha, "rm /srv/common/socket")
 	s.Do(t, "restart", "job")

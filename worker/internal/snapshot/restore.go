@@ -64,6 +64,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if point != nil {
 		defer point.close()
 	}
+	if r.Restoring == nil || !r.Restoring.Before.Listed() { // after a failure no record is left that would remove them
+		u.Add(func(context.Context) error { return h.RemoveMountPoints(r.Spec, r.Place) })
+	}
 	u.Add(func(ctx context.Context) error { return x.Driver.Lifecycle.Remove(ctx, h, *r, resources.KeepFiles) })
 	var k *keeper.Client
 	if err := x.Set.Prepare(ctx, func() (err error) { k, err = x.Driver.Target.Prepare(ctx, h, r); return err }); err != nil {

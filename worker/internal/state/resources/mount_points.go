@@ -53,9 +53,9 @@ func (h *Host) makeMountPoints(s workload.Spec, p *records.Place) error {
 	return nil
 }
 
-// removeMountPoints removes the directories that were made for the workload's volumes, if they are empty and no other
+// RemoveMountPoints removes the directories that were made for the workload's volumes, if they are empty and no other
 // workload uses them.
-func (h *Host) removeMountPoints(s workload.Spec, p records.Place) error {
+func (h *Host) RemoveMountPoints(s workload.Spec, p records.Place) error {
 	if len(p.Points) == 0 {
 		return nil
 	}

@@ -119,7 +119,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	}
 	if fate != KeepFiles {
 		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.Asides.Prune())
-		all = errors.Join(all, h.removeMountPoints(s, p))
+		all = errors.Join(all, h.RemoveMountPoints(s, p))
 		h.RemoveMade(s.Name, p)
 	}
 	if all != nil {
