@@ -29,7 +29,7 @@ type Dir struct {
 	key       *atrest.Key
 	decrypted *Dir
 	// names is nil except in a trial; see Needs.
-	names *suffixarray.Index
+	names []*suffixarray.Index
 }
 
 // openDir opens an existing directory. It fails with errs.Refused if another user may have created it or can

@@ -114,7 +114,12 @@ func (d *Dir) Ports(m Manifest) ([]int, error) {
 	if m.Staged != nil {
 		return m.Staged.Ports, nil
 	}
-	return image.ListeningPorts(files.Through(d.images().File))
+	listeners, err := image.Listeners(files.Through(d.images().File))
+	var ports []int
+	for _, l := range listeners {
+		ports = append(ports, int(l.Port()))
+	}
+	return ports, err
 }
 
 // Volumes returns throw-away copies of the stored volumes: where each file or directory is, by its path on the tree's host. It

@@ -2,15 +2,18 @@ package snapshot
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"index/suffixarray"
 	"io/fs"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"drover/internal/crypto/keyring"
 	"drover/worker/internal/barrier"
+	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 )
@@ -22,8 +25,11 @@ import (
 // ErrTried is how the restore of a trial ends if the tree, and those of its set, could have run.
 var ErrTried = errors.New("the trial has passed")
 
-// tried is the barrier at which all members of a set are rebuilt.
-const tried barrier.Point = "tried"
+// The barriers of a set's trial.
+const (
+	named barrier.Point = "named" // all have said which files they need
+	tried barrier.Point = "tried" // all are rebuilt
+)
 
 // OpenForTrial is Open for a Restoration that is a trial.
 func OpenForTrial(ctx context.Context, path string, secret keyring.Secret) (*Dir, Manifest, error) {
@@ -31,7 +37,11 @@ func OpenForTrial(ctx context.Context, path string, secret keyring.Secret) (*Dir
 	if err != nil {
 		return nil, m, err
 	}
-	if dir.names, err = dir.images().indexNames(); err != nil {
+	own, err := dir.images().indexNames()
+	if err == nil { // one member brings a common volume for all
+		dir.names, err = joint.Pool(ctx, joint.From(ctx), named, own)
+	}
+	if err != nil {
 		dir.Close()
 		return nil, m, err
 	}
@@ -40,6 +50,9 @@ func OpenForTrial(ctx context.Context, path string, secret keyring.Secret) (*Dir
 
 // nameless are the beginnings of the names of images that can be large or many, and that hold no paths.
 var nameless = []string{"pages-", "pagemap-", "core-", "mm-", "fdinfo-", "tcp-stream-", "ghost-file-", "pipes-data", "fifo-data", "sk-queues", "ipcns-"}
+
+// encodedPath matches an absolute path that JSON has stored as bytes.
+var encodedPath = regexp.MustCompile(`"L[A-Za-z0-9+/]+=*"`)
 
 // indexNames indexes the manifest and the images as one text. Every path that a restore opens is somewhere in it, whichever
 // image has it, and in whichever format.
@@ -59,6 +72,10 @@ func (d *Dir) indexNames() (*suffixarray.Index, error) {
 			return nil, err
 		}
 		text = append(text, content...)
+		for _, quoted := range encodedPath.FindAll(content, -1) {
+			decoded, _ := base64.StdEncoding.DecodeString(string(quoted[1 : len(quoted)-1])) // it may be other text
+			text = append(text, decoded...)
+		}
 	}
 	return suffixarray.New(text), nil
 }
@@ -67,7 +84,7 @@ func (d *Dir) indexNames() (*suffixarray.Index, error) {
 // last name of the path counts, because the tree may know the file under another mount point.
 func (d *Dir) Needs(file string) bool {
 	name := path.Base(file)
-	return d.names == nil || name == "." || len(d.names.Lookup([]byte(name), 1)) > 0
+	return d.names == nil || name == "." || slices.ContainsFunc(d.names, func(x *suffixarray.Index) bool { return len(x.Lookup([]byte(name), 1)) > 0 })
 }
 
 // source opens what the restore needs of the copy of a volume.
