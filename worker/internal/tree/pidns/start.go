@@ -77,7 +77,8 @@ func Start(p Plan) (_ *Namespace, err error) {
 	defer func() { err = errs.Wrap(err, "make a pid namespace for the service") }()
 	var given []*os.File
 	defer func() { osfile.CloseAll(given) }()
-	for i, path := range []string{"/", proc.Path(cmp.Or(p.Placeholder, os.Getpid()), "ns/user"), cmp.Or(p.Binary, "/proc/self/exe"), p.Cgroup} {
+	root := proc.Path(cmp.Or(p.Like, os.Getpid()), "root") // a drill's copy must not reach the host's own files
+	for i, path := range []string{root, proc.Path(cmp.Or(p.Placeholder, os.Getpid()), "ns/user"), cmp.Or(p.Binary, "/proc/self/exe"), p.Cgroup} {
 		f, err := os.OpenFile(path, map[bool]int{true: os.O_RDONLY, false: unix.O_PATH}[rootFD+i == usersFD], 0)
 		if err != nil {
 			return nil, err
