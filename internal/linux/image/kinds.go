@@ -66,9 +66,9 @@ func (kinds kindSet) addTasks(dir string) error {
 	return nil
 }
 
-// ownerFields are the numbers of the field fown, by the type of the file. The other numbers of fields here are those of
+// signalFields are the numbers of the field fown, by the type of the file. The other numbers of fields here are those of
 // regfile.proto, sk-inet.proto and sk-unix.proto in CRIU's images/.
-var ownerFields = map[uint64]protowire.Number{typeRegular: 5, typePipe: 4, typeInet: 13, typeUnix: 9}
+var signalFields = map[uint64]protowire.Number{typeRegular: 5, typePipe: 4, typeInet: 13, typeUnix: 9}
 
 func (kinds kindSet) addFiles(dir string) error {
 	var file, about fields
@@ -84,7 +84,7 @@ func (kinds kindSet) addFiles(dir string) error {
 		}
 		typ := file.number(1)
 		kind := fmt.Sprint("file ", typ)
-		if owner, has := about.message(ownerFields[typ]); has && owner.number(5) != 0 {
+		if owner, has := about.message(signalFields[typ]); has && owner.number(5) != 0 {
 			kinds[fmt.Sprint(kind, " signals ", owner.number(4))] = true
 		}
 		switch typ {
