@@ -57,10 +57,7 @@ func TestBind9AnswersAtEachAddressOfItsNewHost(t *testing.T) {
 		fixture.Sh(t, m.Host, fmt.Sprintf("ip address add fd77::%d/64 dev eth0 nodad", i+1))
 		fixture.Sh(t, m.Host, `systemctl disable --now named
 rm -f /var/cache/bind/*
-sed -i 's/dnssec-validation .*//; s/^options {/& recursion no; dnssec-validation no;/' /etc/bind/named.conf.options # there is no internet
-mkdir /etc/systemd/system/named.service.d
-printf '[Service]\nSystemCallFilter=~io_uring_setup:ENOSYS\n' >/etc/systemd/system/named.service.d/movable.conf
-systemctl daemon-reload`)
+sed -i 's/dnssec-validation .*//; s/^options {/& recursion no; dnssec-validation no;/' /etc/bind/named.conf.options # there is no internet`)
 	}
 	fixture.Sh(t, c.Alpha.Host, "systemctl enable --now named")
 	c.Do(t, "adopt", "named", "--unit", "named", "--host", "alpha", "--address", address+"/24")
