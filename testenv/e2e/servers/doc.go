@@ -8,7 +8,7 @@
 //   - files: Samba and a compose project.
 //   - applications: programs in /opt and in a home, with jobs, and people's files.
 //
-// Where a program cannot be dumped or binds the host's own addresses, its install.sh changes a setting, and says so.
+// Only Samba has a setting for drover's sake, which its install.sh names.
 //
 // The hosts have aged differently (testdata/age.sh). A server's folder in testdata has three scripts. install.sh sets it up.
 // admin.sh runs on the host that has the services, and client.py on a client. Both take a verb and a round: "change" adds

@@ -106,7 +106,8 @@ func TestPostfix(t *testing.T) {
 }
 
 func TestRabbitMQ(t *testing.T) {
-	server{name: "rabbitmq", unit: "rabbitmq-server", packages: "rabbitmq-server python3-pika"}.lives(t)
+	const setup = "echo NODENAME=rabbit@localhost >>/etc/rabbitmq/rabbitmq-env.conf; systemctl restart rabbitmq-server" // as the doctor says
+	server{name: "rabbitmq", unit: "rabbitmq-server", packages: "rabbitmq-server python3-pika", setup: setup}.lives(t)
 }
 
 // Names.
@@ -131,7 +132,7 @@ func TestFTP(t *testing.T) {
 
 func TestSamba(t *testing.T) {
 	const setup = addUser + "; printf 'secret\\nsecret\\n' | smbpasswd -sa carol"
-	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup, cold: "its locks are kept by inode", beside: "nmbd", resets: true}.lives(t)
+	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup, cold: "its locks are kept by inode", beside: "nmbd", advice: true, resets: true}.lives(t)
 }
 
 func TestSSH(t *testing.T) { server{name: "ssh", unit: "ssh", packages: "openssh-server"}.lives(t) }

@@ -26,6 +26,7 @@ type server struct {
 	setup    string // a script for what a package leaves to its user
 	forgets  bool   // it keeps its data only in memory
 	beside   string // a unit that shares its files, and is adopted too
+	advice   bool   // the doctor prints a command that pins its name
 	resets   bool   // it keeps a connection to its host's D-Bus, and makes a new one
 	cold     string // why it cannot move live
 }
@@ -51,6 +52,9 @@ func (s server) lives(t *testing.T) {
 	l.operate(t, adopt...)
 	if l.resets {
 		l.operate(t, "update", l.name, "--reset-connections")
+	}
+	if l.advice {
+		l.followAdvice(t)
 	}
 	l.operate(t, "prepare", "beta")
 	for _, to := range []*cluster.Member{l.Beta, l.Alpha} {
@@ -80,6 +84,15 @@ func (l *life) install(t *testing.T) {
 func clientsIn(packages string) string {
 	_, clients, _ := strings.Cut(packages, " ")
 	return clients
+}
+
+func (l *life) followAdvice(t *testing.T) {
+	a := l.Ask(t, "doctor", l.name, "--to", "beta", "--mode", "cold")
+	_, advice, isThere := strings.Cut(a.Out, "pin its present name")
+	if !isThere {
+		t.Fatalf("the doctor says %s", a)
+	}
+	fixture.Sh(t, l.Alpha.Host, strings.Split(advice, "`")[1])
 }
 
 func (l *life) move(t *testing.T, to *cluster.Member) {

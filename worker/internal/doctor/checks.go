@@ -118,6 +118,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)
 	}
 	services.CheckNodeName(tree)
+	services.CheckSambaName(tree)
 	if err := volumes.RecordPaths(ctx, tree, startFiles, bindsOf(tree)); err != nil {
 		return err
 	}

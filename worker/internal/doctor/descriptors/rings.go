@@ -12,8 +12,8 @@ import (
 )
 
 // ringFix is the advice for an io_uring that cannot move.
-const ringFix = "move it with --mode cold, or keep it from using io_uring: `drover run` does without --io-uring, " +
-	"SystemCallFilter=~io_uring_setup:ENOSYS does in a unit, and innodb_use_native_aio=0 for MariaDB"
+const ringFix = "move it with --mode cold, or keep it from using io_uring: leave out --io-uring, " +
+	"or set SystemCallFilter=~io_uring_setup:ENOSYS in its unit, or innodb_use_native_aio=0 for MariaDB"
 
 // BusyRing is an io_uring in a state that plain ones have only for moments.
 var BusyRing = &base.Blocker{Check: "descriptors", Detail: "has an io_uring ", Fix: "try again when it is less busy, or " + ringFix, InPoints: true}

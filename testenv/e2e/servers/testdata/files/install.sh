@@ -9,8 +9,8 @@ cat >>/etc/samba/smb.conf <<'END'
    valid users = @staff-share
 END
 
-# This is the only change for drover's sake. A connection to the host's D-Bus does not move.
-sed -i 's|^\[global\]|&\n   multicast dns register = no|' /etc/samba/smb.conf
+# These are the only changes for drover's sake. A connection to the host's D-Bus does not move, and SIDs depend on the name.
+sed -i 's|^\[global\]|&\n   multicast dns register = no\n   netbios name = old|' /etc/samba/smb.conf
 systemctl restart smbd nmbd
 
 # A compose project with a named volume, a directory of the host, and a file of settings.
