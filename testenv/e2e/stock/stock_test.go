@@ -87,7 +87,7 @@ func clientsIn(packages string) string {
 }
 
 func (l *life) followAdvice(t *testing.T) {
-	a := l.Ask(t, "doctor", l.name, "--to", "beta", "--mode", "cold")
+	a := l.Ask(t, "doctor", l.name, "--to", "beta")
 	_, advice, isThere := strings.Cut(a.Out, "pin its present name")
 	if !isThere {
 		t.Fatalf("the doctor says %s", a)
