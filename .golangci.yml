@@ -70,6 +70,8 @@ linters:
         # Removing what was scratch is best effort by nature.
         - os.RemoveAll
         - os.Remove
+    misspell:
+      ignore-rules: [ect, mosquitto] # part of a kernel's field, and a server
     forbidigo:
       analyze-types: true
       forbid:

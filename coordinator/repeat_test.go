@@ -3,6 +3,7 @@ package coordinator
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/coordinator/api"
@@ -72,7 +73,7 @@ func TestAnAbortAfterTheRollbackCallsTheRepeatOff(t *testing.T) {
 		id := c.migrate("redis", "beta", fallsBack).ID
 		c.reaches(id, migration.RolledBack)
 		must(c.any().AbortMigration(t.Context(), id, "not now"))(t)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if m := c.finish(id); m.Repeat != (api.Repeat{Refused: "not now"}) || c.world.runsOn("redis") != "alpha" {
 			t.Errorf("it has %+v, and runs on %s", m.Repeat, c.world.runsOn("redis"))
 		}

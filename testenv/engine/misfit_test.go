@@ -17,8 +17,11 @@ const misfitEnv = "DROVER_ENGINETEST_MISFIT"
 
 // misfits says what each holds.
 var misfits = map[string]func() error{
-	"nothing":     func() error { return nil },
-	"io_uring":    func() error { p := [120]byte{9: 0x10}; return keep(unix.Syscall(425, 4, uintptr(unsafe.Pointer(&p[0])), 0)) },
+	"nothing": func() error { return nil },
+	"io_uring": func() error {
+		p := [120]byte{9: 0x10}
+		return keep(unix.Syscall(425, 4, uintptr(unsafe.Pointer(&p[0])), 0))
+	},
 	"userfaultfd": func() error { return keep(unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|1, 0, 0)) },
 	"fscontext": func() error {
 		name := []byte("tmpfs\x00")

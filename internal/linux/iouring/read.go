@@ -221,7 +221,7 @@ func (r *Ring) ReadMemory() (err error) {
 		if memory, err = unix.Mmap(fd, offset, size, unix.PROT_READ, unix.MAP_SHARED); err != nil {
 			return nil
 		}
-		defer unix.Munmap(memory) //nolint:errcheck // it is mapped
+		defer unix.Munmap(memory)
 		return slices.Clone(memory)
 	}
 	queues, entries := r.mappedSizes()

@@ -106,6 +106,9 @@ func (l *life) move(t *testing.T, to *cluster.Member) {
 }
 
 func (l *life) recover(t *testing.T) {
+	if l.beside != "" { // Samba's helpers leave their parent, and no point can be taken until they have ended
+		fixture.AwaitSh(t, l.Alpha.Host, "the helpers have ended", "! pgrep -x samba-dcerpcd")
+	}
 	l.operate(t, "protect", l.name, "--every", "1h")
 	stack := l.stack(t)
 	fixture.Check(t, l.Alpha.Kill(t.Context()))

@@ -3,8 +3,8 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"slices"
 	"errors"
+	"slices"
 
 	"drover/engine"
 	"drover/internal/errs"

@@ -69,8 +69,8 @@ func (t Tree) GetsNewestKeeper() bool { return t.AllowsNewKeeper() && !t.Spec.Tr
 // replaced before the dump.
 func (c *Client) MayDump(ctx context.Context, t Tree) error {
 	format, err := c.Format(ctx)
-	switch {
-	case err != nil: // a dump starts a keeper that is missing
+	switch isMissing := err != nil; {
+	case isMissing: // a dump starts one
 	case format < oldestCapable && !t.AllowsNewKeeper():
 		return errTooOld(t.Spec.Name)
 	case format == protocol.Previous && t.HasTaskState && !t.GetsNewestKeeper():

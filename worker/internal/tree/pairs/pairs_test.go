@@ -70,7 +70,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 			return served[0], called[0]
 		}
 		a, b := inspect(server, client)
-		a.PeerUser = sockopt.User{33, 34, []int{35, 36}}
+		a.PeerUser = sockopt.User{UID: 33, GID: 34, Groups: []int{35, 36}}
 		made, err := Connect([]Arrived{{Ends: []End{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
 		must(t, err)
 		defer made[a.Inode].Close()

@@ -91,7 +91,7 @@ func boundIn(pid int) (all []bound, err error) {
 		table, _ := os.ReadFile(proc.Path(pid, name)) // the kernel may lack IPv6
 		for s := range socktab.ParseInet(strings.NewReader(string(table))) {
 			if s.State == socktab.Unconnected {
-				all = append(all, bound{Port: Port{Number: int(s.Local.Port()), UDP: true}, inode: uint64(s.Inode)})
+				all = append(all, bound{Port: Port{Number: int(s.Local.Port()), UDP: true}, inode: s.Inode})
 			}
 		}
 	}
