@@ -69,8 +69,10 @@ func (t Tree) GetsNewestKeeper() bool { return t.AllowsNewKeeper() && !t.Spec.Tr
 // replaced before the dump.
 func (c *Client) MayDump(ctx context.Context, t Tree) error {
 	format, err := c.Format(ctx)
-	switch isMissing := err != nil; {
-	case isMissing: // a dump starts one
+	if err != nil {
+		return nil //nolint:nilerr // a dump starts a keeper that is missing
+	}
+	switch {
 	case format < oldestCapable && !t.AllowsNewKeeper():
 		return errTooOld(t.Spec.Name)
 	case format == protocol.Previous && t.HasTaskState && !t.GetsNewestKeeper():
