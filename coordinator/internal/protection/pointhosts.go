@@ -312,8 +312,7 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		exam.Findings = slices.DeleteFunc(pr.withFallback(w, exam.Findings), func(f workerapi.Finding) bool {
-			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
-			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || f.InPoints || settledTogether(w, f)
+			return !f.HindersPoints() || settledTogether(w, f)
 		})
 		if !exam.Unfinished() {
 			return pr.opinionOf(w.Name, exam.Findings), nil

@@ -1,6 +1,10 @@
 package workload
 
-import "drover/internal/errs"
+import (
+	"slices"
+
+	"drover/internal/errs"
+)
 
 // Fallback says what a drain does with a workload that cannot move live. "" fails the drain.
 type Fallback string
@@ -38,4 +42,12 @@ func (s Spec) checkFallback() error {
 		return s.MayStartAnew()
 	}
 	return errs.New(errs.Invalid, "service %s: %.40q is no fallback", s.Name, s.Fallback).WithNext("write cold or stay")
+}
+
+// FilesOnlyDecision is what an operator accepts so that the workload's restore points may have only its files.
+func (s Spec) FilesOnlyDecision() string { return "files-only:" + s.Name }
+
+// AllowsFilesOnly reports whether the operator prefers restore points without processes to none.
+func (s Spec) AllowsFilesOnly() bool {
+	return s.Fallback == MoveCold || slices.Contains(s.Accepted, s.FilesOnlyDecision())
 }

@@ -3,12 +3,16 @@ package rings
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
@@ -83,4 +87,45 @@ systemctl start log`, address))
 	l.grows(t)
 	l.Refuses(t, errs.Refused, []string{"io_uring", "worker threads"}, "migrate", "log", "--to", "alpha")
 	l.grows(t)
+}
+
+func TestAServiceHasPointsWithFilesOnlyWhileItsRingCannotMove(t *testing.T) {
+	c := fixture.New(t, cluster.Options{Systemd: true})
+	fixture.Sh(t, c.Alpha.Host, `mkdir /srv/notes; cat >/usr/local/bin/notes <<'END'
+#!/usr/bin/perl
+use POSIX;
+system "echo start >>/srv/notes/starts";
+$SIG{USR1} = sub { $ring = syscall(425, 4, my $p = "\0" x 9 . "\x10" . "\0" x 110) }; # IORING_SETUP_SINGLE_ISSUER
+$SIG{USR2} = sub { POSIX::close($ring) };
+sleep while 1;
+END
+chmod +x /usr/local/bin/notes
+printf '[Service]\nExecStart=/usr/local/bin/notes\n' >/etc/systemd/system/notes.service; systemctl start notes`)
+	fixture.AwaitSh(t, c.Alpha.Host, "it has started", "test -s /srv/notes/starts")
+	c.Do(t, "adopt", "notes", "--host", "alpha", "--unit", "notes", "--volume", "/srv/notes")
+	c.Do(t, "prepare", "beta")
+	signal := func(name string) { fixture.Sh(t, c.Alpha.Host, "systemctl kill -s "+name+" notes") }
+	awaitPoint := func(filesOnly bool) {
+		since := time.Now()
+		hosttest.Eventually(t, fmt.Sprint("a new point has only files: ", filesOnly), func() bool {
+			return slices.ContainsFunc(c.Points(t, "notes").Points, func(p api.Point) bool {
+				return p.Time.After(since) && (p.Contents.FilesOnly != "") == filesOnly
+			})
+		})
+	}
+	signal("USR1")
+	c.Refuses(t, errs.Refused, []string{"io_uring", "--accept files-only:notes"}, "protect", "notes")
+	c.Do(t, "update", "notes", "--accept", "files-only:notes")
+	c.Do(t, "protect", "notes", "--every", "1s")
+	awaitPoint(true)
+	signal("USR2")
+	awaitPoint(false)
+	signal("USR1")
+	fixture.Sh(t, c.Alpha.Host, "echo late >/srv/notes/late")
+	awaitPoint(true)
+
+	fixture.Check(t, c.Alpha.Kill(t.Context()))
+	c.AwaitSilent(t, "alpha")
+	c.Do(t, "recover", "notes", "--off", "alpha", "--reason", "a power cut")
+	fixture.AwaitSh(t, c.Beta.Host, "it has started afresh on its files", `test "$(cat /srv/notes/starts /srv/notes/late | xargs)" = "start start late"`)
 }

@@ -132,7 +132,7 @@ func TestFTP(t *testing.T) {
 
 func TestSamba(t *testing.T) {
 	const setup = addUser + "; printf 'secret\\nsecret\\n' | smbpasswd -sa carol"
-	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup, cold: "its locks are kept by inode", beside: "nmbd", advice: true, resets: true}.lives(t)
+	server{name: "samba", unit: "smbd", packages: "samba smbclient", setup: setup, cold: "its locks are kept by inode", beside: "nmbd", advice: true}.lives(t)
 }
 
 func TestSSH(t *testing.T) { server{name: "ssh", unit: "ssh", packages: "openssh-server"}.lives(t) }

@@ -27,7 +27,6 @@ type server struct {
 	forgets  bool   // it keeps its data only in memory
 	beside   string // a unit that shares its files, and is adopted too
 	advice   bool   // the doctor prints a command that pins its name
-	resets   bool   // it keeps a connection to its host's D-Bus, and makes a new one
 	cold     string // why it cannot move live
 }
 
@@ -50,8 +49,10 @@ func (s server) lives(t *testing.T) {
 		l.operate(t, "adopt", l.beside, "--host", "alpha", "--unit", l.beside, "--label", "drover/set="+l.name)
 	}
 	l.operate(t, adopt...)
-	if l.resets {
-		l.operate(t, "update", l.name, "--reset-connections")
+	for name := range strings.FieldsSeq(l.name + " " + l.beside) {
+		if l.cold != "" {
+			l.operate(t, "update", name, "--fallback", "cold")
+		}
 	}
 	if l.advice {
 		l.followAdvice(t)
@@ -97,18 +98,11 @@ func (l *life) followAdvice(t *testing.T) {
 
 func (l *life) move(t *testing.T, to *cluster.Member) {
 	t.Helper()
-	args := []string{"migrate", l.name, "--to", to.Name, "--policy", "must-move", "--downtime", "1m"} // also on a busy machine
-	if l.cold != "" {
-		args = append(args, "--fallback", "cold")
-	}
-	l.operate(t, args...)
+	l.operate(t, "migrate", l.name, "--to", to.Name, "--policy", "must-move", "--downtime", "1m") // also on a busy machine
 	l.owner = to
 }
 
 func (l *life) recover(t *testing.T) {
-	if l.beside != "" { // Samba's helpers leave their parent, and no point can be taken until they have ended
-		fixture.AwaitSh(t, l.Alpha.Host, "the helpers have ended", "! pgrep -x samba-dcerpcd")
-	}
 	l.operate(t, "protect", l.name, "--every", "1h")
 	stack := l.stack(t)
 	fixture.Check(t, l.Alpha.Kill(t.Context()))

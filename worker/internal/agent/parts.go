@@ -46,6 +46,9 @@ func (a *Agent) makeParts() error {
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 			MayHaveRun: mayHaveRun(a.past),
 			OnExit:     func(st workload.Status) { a.guard.TreeEnded(st.Name) },
+			Doctor: func(ctx context.Context, name string) (workerapi.Inventory, error) {
+				return a.doctor.Inspect(ctx, name)
+			},
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},

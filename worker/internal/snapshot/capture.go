@@ -70,9 +70,10 @@ type capture struct {
 	Sharers func() []int
 	With    *points.Party // keeps the dump in step with those of other trees; nil if it is captured alone
 
-	filesOnly bool // the processes are left out, and with them the files in memory
-	torn      bool // a pass of the frozen tree was cut short
-	noEvents  bool // large files are read whole when they change
+	filesOnly  bool   // the processes are left out, and with them the files in memory
+	undumpable string // the reason for filesOnly
+	torn       bool   // a pass of the frozen tree was cut short
+	noEvents   bool   // large files are read whole when they change
 }
 
 func newCapture(s Subject) capture {

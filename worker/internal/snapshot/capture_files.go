@@ -8,15 +8,15 @@ import (
 	"drover/internal/linux/image"
 )
 
-// A container that CRIU cannot dump gets restore points without processes. They are taken like others, by an engine that
+// A workload that CRIU cannot dump gets restore points without processes. They are taken like others, by an engine that
 // only freezes the tree and a tracker that finds no memory.
 
-// NewFilePoints is NewPoints for a container whose points have only its files.
-func NewFilePoints(s Subject, thawed func(context.Context) (context.Context, func())) (*Points, error) {
+// NewFilePoints is NewPoints for a workload whose points have only its files, for a reason.
+func NewFilePoints(s Subject, why string, thawed func(context.Context) (context.Context, func())) (*Points, error) {
 	s.Engine = s.Host.Keeper(s.Record.Spec.Name).Freezer()
 	p, err := NewPoints(s, noMemory{}, thawed)
 	if err == nil {
-		p.filesOnly = true
+		p.filesOnly, p.undumpable = true, why
 	}
 	return p, err
 }
@@ -34,12 +34,12 @@ func (noMemory) Round(context.Context, func(image.Space, uint64, []byte) error) 
 	return track.RoundStats{}, nil
 }
 
-// whyFilesOnly returns what the tree's manager has said against a dump, or "".
+// whyFilesOnly returns what the tree's manager or the doctor has said against a dump, or "".
 func (c *capture) whyFilesOnly() string {
 	if saved := c.whole.setup.Container; saved != nil {
 		return saved.Needs.FilesOnly
 	}
-	return ""
+	return c.undumpable
 }
 
 // checkKind fails if the capture is to have processes that cannot be dumped, or the other way round. The next restore point

@@ -33,6 +33,8 @@ type Config struct {
 	// Inspect finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
 	// nil takes the options that are safe for any tree.
 	Inspect func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
+	// Doctor inspects a workload as for a move. It may be nil.
+	Doctor func(ctx context.Context, name string) (workerapi.Inventory, error)
 	// Frozen checks a tree while it is dumped. held says that it will exist while its copy is restored. It may be nil.
 	Frozen func(spec workload.Spec, t engine.Tree, held bool) error
 	// Wants returns the programs or root that this host lacks for an incoming tree. It may be nil.

@@ -204,7 +204,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	}
 	h.capturer = &capture.Capturer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find,
+		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find, Doctor: cfg.Doctor,
 		Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Local: h.local, Servers: h.servers,
 	}
 	h.restorer = &restores.Restorer{

@@ -45,6 +45,8 @@ type Capturer struct {
 
 	// Find discovers the directories that a tree uses besides its volumes. It may be nil.
 	Find func(ctx context.Context, w workload.Status, here []workload.Status, changed []string) ([]string, error)
+	// Doctor inspects a workload as for a move. It may be nil.
+	Doctor func(ctx context.Context, name string) (workerapi.Inventory, error)
 	// Fit fails if this host cannot dump and restore trees.
 	Fit func() error
 	// Features returns what this host's CRIU can do.

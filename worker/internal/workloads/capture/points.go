@@ -33,6 +33,7 @@ type Taker struct {
 	e        *registry.Entry
 	// nextSearch is when the tree's directories are searched for again.
 	nextSearch time.Time
+	nextDoctor time.Time // see checkStillUndumpable
 }
 
 // PointsOf returns a Taker for a workload's restore points.
@@ -81,16 +82,16 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	return t, nil
 }
 
-// newPoints begins to track r's tree, or only its files if it is a container that cannot be dumped.
+// newPoints begins to track r's tree, or only its files if it cannot be dumped.
 func (ca *Capturer) newPoints(ctx context.Context, e *registry.Entry, r records.Record, tracking Tracking) (*snapshot.Points, error) {
 	s := ca.subject(ctx, r)
 	thawed := func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) }
-	report, err := s.Driver.Inspector.Examine(ctx, workload.Status{Name: e.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	why, err := ca.whyFilesOnly(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if report != nil && report.Needs.FilesOnly != "" {
-		return snapshot.NewFilePoints(s, thawed)
+	if why != "" {
+		return snapshot.NewFilePoints(s, why, thawed)
 	}
 	src, err := ca.Mover.TreeOf(ctx, e, r)
 	if err != nil {
@@ -113,6 +114,9 @@ func (t *Taker) Close() {
 // repeated, those of all are.
 func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
 	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
+		return taken, err
+	}
+	if err := t.checkStillUndumpable(ctx); err != nil {
 		return taken, err
 	}
 	own := &turn{taker: t, with: with}
