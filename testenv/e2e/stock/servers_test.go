@@ -107,7 +107,7 @@ func TestPostfix(t *testing.T) {
 
 func TestRabbitMQ(t *testing.T) {
 	const setup = "echo NODENAME=rabbit@localhost >>/etc/rabbitmq/rabbitmq-env.conf; systemctl restart rabbitmq-server" // as the doctor says
-	server{name: "rabbitmq", unit: "rabbitmq-server", packages: "rabbitmq-server python3-pika", setup: setup}.lives(t)
+	server{name: "rabbitmq", unit: "rabbitmq-server", packages: "rabbitmq-server python3-pika", setup: setup, needs: "epmd.socket"}.lives(t)
 }
 
 // Names.

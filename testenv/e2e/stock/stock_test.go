@@ -25,6 +25,7 @@ type server struct {
 	packages string // its own, and those of its clients
 	setup    string // a script for what a package leaves to its user
 	forgets  bool   // it keeps its data only in memory
+	needs    string // a unit of the host, which the doctor asks to start on the target
 	beside   string // a unit that shares its files, and is adopted too
 	advice   bool   // the doctor prints a command that pins its name
 	cold     string // why it cannot move live
@@ -58,6 +59,9 @@ func (s server) lives(t *testing.T) {
 		l.followAdvice(t)
 	}
 	l.operate(t, "prepare", "beta")
+	if l.needs != "" {
+		fixture.Sh(t, l.Beta.Host, "systemctl start "+l.needs)
+	}
 	for _, to := range []*cluster.Member{l.Beta, l.Alpha} {
 		l.move(t, to)
 		l.works(t)
@@ -98,7 +102,11 @@ func (l *life) followAdvice(t *testing.T) {
 
 func (l *life) move(t *testing.T, to *cluster.Member) {
 	t.Helper()
-	l.operate(t, "migrate", l.name, "--to", to.Name, "--policy", "must-move", "--downtime", "1m") // also on a busy machine
+	args := []string{"migrate", l.name, "--to", to.Name, "--policy", "must-move", "--downtime", "1m"} // also on a busy machine
+	if l.cold != "" {
+		args = append(args, "--fallback", "cold")
+	}
+	l.operate(t, args...)
 	l.owner = to
 }
 

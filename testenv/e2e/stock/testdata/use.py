@@ -464,7 +464,7 @@ class RabbitMQ(Server):
 
 class Bind(Server):
     def ready(self):
-        resolve(ADDRESS, "version.bind", kind=16, network=3)
+        eventually(lambda: resolve(ADDRESS, "version.bind", kind=16, network=3))  # it answers that only three times a second
 
     def explore(self):
         for host in [LOCAL, ADDRESS]:
