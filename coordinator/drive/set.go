@@ -9,6 +9,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/notify"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -48,40 +49,15 @@ func NewSet(log Log, hosts Hosts, by string, l *slog.Logger) *Set {
 // Run drives migrations until ctx is done and then waits for the drivers. ctx must end when this coordinator loses
 // leadership.
 func (s *Set) Run(ctx context.Context) {
-	var drivers sync.WaitGroup
-	defer drivers.Wait()
-	driven := map[migration.ID]bool{}
-	ended := make(chan migration.ID)
-	for {
-		changed := s.log.Changed()
-		for _, id := range s.underWay() {
-			if driven[id] {
-				continue
-			}
-			driven[id] = true
-			drivers.Go(func() {
-				s.drive(ctx, id)
-				select {
-				case ended <- id:
-				case <-ctx.Done():
-				}
-			})
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case id := <-ended:
-			delete(driven, id)
-		case <-changed:
-		}
-	}
+	wait.Serve(ctx, s.log.Changed, s.underWay, func(id migration.ID, _ bool) { s.drive(ctx, id) })
 }
 
-func (s *Set) underWay() (ids []migration.ID) {
+func (s *Set) underWay() map[migration.ID]bool {
+	ids := map[migration.ID]bool{}
 	s.log.Read(func(st *record.State) {
 		for id, m := range st.Migrations {
 			if !m.Phase.Final() {
-				ids = append(ids, id)
+				ids[id] = true
 			}
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"drover/coordinator/api"
@@ -105,34 +104,11 @@ func dueAttempts(s *record.State) map[migration.ID]attempt {
 
 // repeatAll settles each repeat that becomes due, until ctx is done.
 func (mv *Moves) repeatAll(ctx context.Context) {
-	var work sync.WaitGroup
-	defer work.Wait()
-	busy, ended := map[migration.ID]bool{}, make(chan migration.ID)
-	for {
-		changed := mv.node.Changed()
-		var due map[migration.ID]attempt
-		mv.node.Read(func(s *record.State) { due = dueAttempts(s) })
-		for id, a := range due {
-			if busy[id] {
-				continue
-			}
-			busy[id] = true
-			work.Go(func() {
-				mv.settleRepeat(ctx, a)
-				select {
-				case ended <- id:
-				case <-ctx.Done():
-				}
-			})
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case id := <-ended:
-			delete(busy, id)
-		case <-changed:
-		}
+	due := func() (all map[migration.ID]attempt) {
+		mv.node.Read(func(s *record.State) { all = dueAttempts(s) })
+		return all
 	}
+	wait.Serve(ctx, mv.node.Changed, due, func(_ migration.ID, a attempt) { mv.settleRepeat(ctx, a) })
 }
 
 // settleRepeat admits the next attempt in the name of whoever asked for the first, or records that there is none.
