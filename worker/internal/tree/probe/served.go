@@ -42,25 +42,45 @@ func Lasting(had []workerapi.Listener) (ports []Port) {
 	return slices.Compact(ports)
 }
 
-// ServedBy returns the Lasting ports of a tree, whose root is the first of pids.
+// ServedBy returns the Lasting ports of a tree's processes.
 func ServedBy(pids []int) ([]Port, error) {
-	all, err := boundIn(pids[0])
-	if err != nil || len(all) == 0 {
-		return nil, err
-	}
-	own := socketsOf(pids)
+	own, err := boundBy(pids)
 	var listeners []workerapi.Listener
-	for _, b := range all {
-		if !own[b.inode] {
-			continue
-		}
+	for _, b := range own {
 		l := workerapi.Listener{Proto: "tcp", Port: b.Number}
 		if b.UDP {
 			l.Proto = "udp"
 		}
 		listeners = append(listeners, l)
 	}
-	return Lasting(listeners), nil
+	return Lasting(listeners), err
+}
+
+// boundBy returns the sockets of some processes that wait for clients, in whichever of their networks.
+func boundBy(pids []int) (own []bound, err error) {
+	for _, pid := range onePerNetwork(pids) {
+		all, err := boundIn(pid)
+		if err != nil {
+			return nil, err
+		}
+		own = append(own, all...)
+	}
+	if len(own) == 0 {
+		return nil, nil
+	}
+	open := socketsOf(pids)
+	return slices.DeleteFunc(own, func(b bound) bool { return !open[b.inode] }), nil
+}
+
+// onePerNetwork returns the first of the processes in each network namespace.
+func onePerNetwork(pids []int) (some []int) {
+	seen := map[string]bool{"": true} // a process that has ended has none
+	for _, pid := range pids {
+		if name := proc.Namespace(pid, "net"); !seen[name] {
+			seen[name], some = true, append(some, pid)
+		}
+	}
+	return some
 }
 
 // socketsOf returns the inodes of the sockets that the processes have open.
@@ -112,10 +132,10 @@ type Watch struct {
 	queued map[uint64]Port // by cookie: the connections that were not accepted at the last look
 }
 
-// Look returns the ports on which nothing listens in the network of a process, and those at which clients wait, and none
-// has been accepted since the last look.
-func (w *Watch) Look(pid int, ports []Port) (closed, stuck []Port, err error) {
-	all, err := boundIn(pid)
+// Look returns the ports on which none of a tree's processes listens, and those at which clients wait, and none has been
+// accepted since the last look.
+func (w *Watch) Look(pids []int, ports []Port) (closed, stuck []Port, err error) {
+	all, err := boundBy(pids)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +147,7 @@ func (w *Watch) Look(pid int, ports []Port) (closed, stuck []Port, err error) {
 		}
 	}
 	before := w.queued
-	if w.queued, err = queuedAt(pid, stuck); err != nil {
+	if w.queued, err = queuedAt(pids, stuck); err != nil {
 		return nil, nil, err
 	}
 	for cookie, p := range before {
@@ -139,16 +159,21 @@ func (w *Watch) Look(pid int, ports []Port) (closed, stuck []Port, err error) {
 }
 
 // queuedAt returns Watch.queued for some TCP ports.
-func queuedAt(pid int, ports []Port) (map[uint64]Port, error) {
+func queuedAt(pids []int, ports []Port) (map[uint64]Port, error) {
 	queued := map[uint64]Port{}
 	if len(ports) == 0 {
 		return queued, nil
 	}
-	all, err := tcpIn(pid, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_CLOSE_WAIT)
-	for _, c := range all {
-		if p := (Port{Number: int(c.Local.Port())}); c.Inode == 0 && slices.Contains(ports, p) {
-			queued[c.Cookie] = p
+	for _, pid := range onePerNetwork(pids) {
+		all, err := tcpIn(pid, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_CLOSE_WAIT)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range all {
+			if p := (Port{Number: int(c.Local.Port())}); c.Inode == 0 && slices.Contains(ports, p) {
+				queued[c.Cookie] = p
+			}
 		}
 	}
-	return queued, err
+	return queued, nil
 }

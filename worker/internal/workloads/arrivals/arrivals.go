@@ -153,7 +153,7 @@ func portFaults(r records.Record, w *probe.Watch) (faults []reason.Reason, err e
 	if len(r.Expected.Ports) == 0 {
 		return nil, nil
 	}
-	closed, stuck, err := w.Look(r.Pid, r.Expected.Ports)
+	closed, stuck, err := w.Look(append([]int{r.Pid}, r.Pids()...), r.Expected.Ports)
 	add := func(what string, ports []probe.Port) {
 		var names []string
 		for _, p := range ports {

@@ -3,6 +3,7 @@ package arrivals
 import (
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -42,6 +43,16 @@ func TestAPortIsServedWhileItsClientsAreAccepted(t *testing.T) {
 	}
 	defer accepted.Close()
 	finds("") // a busy server always has a queue
+
+	stranger := exec.Command("sleep", "inf")
+	if err := stranger.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = stranger.Process.Kill(), stranger.Wait() }()
+	r.Pid = stranger.Process.Pid
+	finds("no longer listens") // another program has the port
+
+	r.Pid = os.Getpid()
 	listener.Close()
 	finds("no longer listens")
 }
