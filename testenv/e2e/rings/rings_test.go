@@ -114,7 +114,9 @@ printf '[Service]\nExecStart=/usr/local/bin/notes\n' >/etc/systemd/system/notes.
 		})
 	}
 	signal("USR1")
-	c.Refuses(t, errs.Refused, []string{"io_uring", "--accept files-only:notes"}, "protect", "notes")
+	if a := c.Refuses(t, errs.Refused, []string{"io_uring"}, "protect", "notes"); !strings.Contains(a.Complaint, "--accept files-only:notes") {
+		t.Errorf("the refusal offers no points with files only: %s", a)
+	}
 	c.Do(t, "update", "notes", "--accept", "files-only:notes")
 	c.Do(t, "protect", "notes", "--every", "1s")
 	awaitPoint(true)

@@ -127,7 +127,9 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	if err != nil {
 		return err
 	}
-	m.Programs, err = c.whole.programs.Send(ctx, files.Through(dir.File), steps)
+	if !c.filesOnly { // a start afresh runs the programs that its host has
+		m.Programs, err = c.whole.programs.Send(ctx, files.Through(dir.File), steps)
+	}
 	switch {
 	case errors.Is(err, programs.ErrNamespaces):
 		m.Contents = workerapi.Contents{Lacks: "programs: " + err.Error()}
