@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/external"
 )
 
 // everyHosts lists the beginnings of the names of the units that each host has its own of, and that hold no service's data.
@@ -93,6 +94,10 @@ func (s *search) serverAt(client records.Record, at string) (server workerapi.Lo
 		return server, false
 	}
 	if server.Workload = s.workloadOf(pid, group); server.Workload != "" {
+		return server, true
+	}
+	_, isHostsAtPort := external.AtPort(address)
+	if _, isHostsAtPath := external.AtPath(at); isHostsAtPort || isHostsAtPath { // each host has its own
 		return server, true
 	}
 	if server.Program = programOf(pid, group); server.Program != "" {
