@@ -15,10 +15,13 @@ var cold = regexp.MustCompile(`(^|[,;])[^,;]*--mode cold[^,;]*`)
 // only a cold move would keep some state right, a restart sets it right after a restore.
 func ForSnapshot(text string) string {
 	rest := strings.TrimLeft(cold.ReplaceAllString(text, ""), ",; ")
-	if rest != text && strings.HasPrefix(rest, "if ") {
+	switch {
+	case rest == text:
+		return text
+	case strings.HasPrefix(rest, "if "):
 		return rest + ", restart it after it has been restored"
 	}
-	return rest
+	return strings.TrimPrefix(rest, "or ")
 }
 
 // SnapshotError returns an error of a checkpoint with its advice as ForSnapshot gives it. err may be nil.

@@ -11,6 +11,7 @@ func TestASnapshotIsOfferedNoColdMove(t *testing.T) {
 		"try again when it has closed that, or move it with --mode cold": "try again when it has closed that",
 		"if it relies on SEM_UNDO, move it with --mode cold":             "if it relies on SEM_UNDO, restart it after it has been restored",
 		"move it with --mode cold":                                       "",
+		"move it with --mode cold, or close it":                          "close it",
 		"close it, or with --mode cold; or wait":                         "close it; or wait",
 		"if that recurs, restart it":                                     "if that recurs, restart it",
 	} {

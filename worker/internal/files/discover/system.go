@@ -20,5 +20,8 @@ func OwnDir(dir, name string) string {
 	if own := path.Join(dir, name); workload.ProgramDir(own) == own {
 		return own
 	}
-	return "/var/lib/" + name
+	if own := "/var/lib/" + name; workload.ProgramDir(own) == own {
+		return own
+	}
+	return "/srv/" + name + "-files" // its name is a general one, such as log
 }
