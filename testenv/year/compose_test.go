@@ -42,7 +42,7 @@ echo V=$V > box.env; echo $V > uploads/version
 func (w *world) writeProject(d definition) error {
 	w.version = 1
 	_, err := w.machine(d.home).sh(w.ctx, "mkdir -p /srv/shop/uploads; V=1; "+inProject+pullImage+
-		"cat > compose.yaml <<'END'\n"+fmt.Sprintf(projectFile, d.command())+`END
+		"cat > compose.yaml <<'END'\n"+fmt.Sprintf(projectFile, d.command(w.old))+`END
 		docker tag shop archive; docker compose up -d archive; docker compose stop archive; echo 1 > $archive/version`)
 	return err
 }

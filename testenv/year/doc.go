@@ -29,7 +29,8 @@
 //
 // Each workload's client notes about ten numbered writes a second. Those of job and db spread them over 72 connections,
 // which drover carries ([drover/internal/linux/carry]). Those two also have 16 sleeping threads and two forks, which
-// are plain ([drover/internal/linux/plain]); the forks must count each write. All but memo and draft sync a write
+// are plain ([drover/internal/linux/plain]); the forks must count each write. So must an io_uring in cache and db, which
+// also listen with MPTCP, unless the year begins under the last release. All but memo and draft sync a write
 // before they acknowledge it. A worker has two small ext4 disks, for its state and for /srv. The bucket is
 // testenv/s3model.
 //

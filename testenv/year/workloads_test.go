@@ -21,6 +21,7 @@ type definition struct {
 	restart          string // the policy of a run
 	volatile         bool   // it acknowledges writes that are only in its memory
 	family           bool   // it has enough plain threads and forks for drover to carry them
+	ring             bool   // it has an io_uring and an MPTCP listener, unless it begins under the last release
 }
 
 const (
@@ -32,9 +33,9 @@ const (
 var definitions = []definition{
 	{name: "job", kind: run, family: true, home: "alpha", address: "10.77.0.51", port: "7001", serves: "/data/ledger", restart: "always",
 		protection: "--every 6s --offsite s3://backups/year --offsite-every 10s --offsite-keep 30s"},
-	{name: "cache", kind: run, home: "beta", address: "10.77.0.52", port: "7002", serves: "/data/ledger", restart: "always",
+	{name: "cache", kind: run, ring: true, home: "beta", address: "10.77.0.52", port: "7002", serves: "/data/ledger", restart: "always",
 		protection: "--every 6s --auto --lease 5s"},
-	{name: "db", kind: unit, family: true, home: "alpha", address: "10.77.0.53", port: "7003", serves: "/var/lib/db/ledger", protection: "--every 6s"},
+	{name: "db", kind: unit, family: true, ring: true, home: "alpha", address: "10.77.0.53", port: "7003", serves: "/var/lib/db/ledger", protection: "--every 6s"},
 	{name: "box", kind: container, home: "gamma", address: "10.77.0.54", port: "7004", serves: "/data/ledger"},
 	{name: "store", kind: unit, home: "delta", port: "7006", serves: "/var/lib/store/ledger"},
 	{name: "web", kind: unit, home: "delta", address: "10.77.0.55", port: "7005", serves: "--to 127.0.0.1:7006", keeper: "store"},
@@ -51,12 +52,15 @@ func defined(name string) definition {
 	return definitions[slices.IndexFunc(definitions, func(d definition) bool { return d.name == name })]
 }
 
-func (d definition) command() string {
+func (d definition) command(old bool) string {
 	listen := ":" + d.port
 	if d.address == "" {
 		listen = "127.0.0.1" + listen
 	}
 	program := ledger
+	if d.ring && !old {
+		program += " --ring"
+	}
 	if d.family {
 		program += " --family"
 	}
@@ -65,7 +69,7 @@ func (d definition) command() string {
 
 // unitFiles returns a script that installs the units, and leaves them disabled. A proxy is stopped and restarted with its
 // server.
-func unitFiles() (script string) {
+func unitFiles(old bool) (script string) {
 	for _, d := range definitions {
 		if d.kind == unit {
 			partOf := ""
@@ -73,7 +77,7 @@ func unitFiles() (script string) {
 				partOf = d.keeper + ".service"
 			}
 			script += fmt.Sprintf(`printf '[Unit]\nStartLimitIntervalSec=0\nPartOf=%s\n[Service]\nExecStart=%s\nStateDirectory=%s\nRestart=on-failure\n`+
-				`EnvironmentFile=-/etc/default/%[3]s\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[3]s.service`+"\n", partOf, d.command(), d.name)
+				`EnvironmentFile=-/etc/default/%[3]s\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[3]s.service`+"\n", partOf, d.command(old), d.name)
 		}
 	}
 	return script
@@ -129,7 +133,10 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 		if !old {
 			line += " --restart " + d.restart
 		}
-		line += " -- " + d.command()
+		if d.ring && !w.old {
+			line += " --io-uring"
+		}
+		line += " -- " + d.command(w.old)
 	}
 	return strings.Fields(line)
 }
@@ -140,7 +147,7 @@ func (w *world) create(d definition, host string, old bool) bool {
 		script := "systemctl -q enable --now " + d.name
 		if d.kind == container {
 			address := map[string]string{"podman": " --ip 10.88.5.1"}[w.manager]
-			script = w.manager + " start box || " + w.manager + " run -d --name box --restart always" + address + " -p 7004:7004 -v box:/data ledger " + d.command()
+			script = w.manager + " start box || " + w.manager + " run -d --name box --restart always" + address + " -p 7004:7004 -v box:/data ledger " + d.command(w.old)
 			if w.compose {
 				script = inProject + composeUp
 			}

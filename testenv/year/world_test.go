@@ -150,7 +150,7 @@ func open(t *testing.T, old bool) *world {
 	for _, m := range w.workers {
 		fixture.Check(t, m.Install(server, ledger))
 		fixture.Check(t, w.plugDisks(m))
-		_, err := m.sh(w.ctx, mountDisks+workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
+		_, err := m.sh(w.ctx, mountDisks+workerSetUp+unitFiles(w.old)+"systemctl daemon-reload; systemctl restart drover-worker")
 		fixture.Check(t, err)
 		if w.manager == "docker" {
 			hosttest.StartDocker(t, "", m.Host)

@@ -7,6 +7,7 @@
 //	ledger --has ADDRESS LINE             fails unless the ledger there has the line
 //
 // With --family before NAME it has 16 sleeping threads, and two forks that must count each line before it is answered.
+// With --ring before that, an io_uring must count it too, and the listener is Go's usual one, with MPTCP.
 //
 // It answers a line with the same line, "?" with all its lines, separated by spaces, and "!" with its name. Its process
 // name is L.NAME.COUNT, and the count rises while it executes. W takes the place of L once a freeze has ended its sleep.
@@ -44,12 +45,15 @@ func main() {
 }
 
 func run(args []string) error {
-	sleepers, forkCount := 1, 0
+	sleepers, forkCount, hasRing := 1, 0, len(args) > 0 && args[0] == "--ring"
+	if hasRing {
+		args = args[1:]
+	}
 	if len(args) > 0 && args[0] == "--family" {
 		sleepers, forkCount, args = 16, 2, args[1:]
 	}
 	if len(args) < 3 {
-		return errors.New("usage: ledger [--family] NAME [IP]:PORT FILE|--memory|--save FILE|--to ADDRESS, or ledger --has ADDRESS LINE")
+		return errors.New("usage: ledger [--ring] [--family] NAME [IP]:PORT FILE|--memory|--save FILE|--to ADDRESS, or ledger --has ADDRESS LINE")
 	}
 	if args[0] == "--has" {
 		return has(args[1], args[2])
@@ -58,6 +62,12 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	var counter *ring
+	if hasRing { // after the forks, which would share it
+		if counter, err = newRing(); err != nil {
+			return err
+		}
+	}
 	ends := make(chan os.Signal, 1)
 	signal.Notify(ends, unix.SIGTERM)
 	answer, save, err := open(args[2], args[len(args)-1])
@@ -65,14 +75,14 @@ func run(args []string) error {
 		return err
 	}
 	var plain net.ListenConfig
-	plain.SetMultipathTCP(false) // CRIU cannot dump it
+	plain.SetMultipathTCP(hasRing) // release 0.4.0 refuses it
 	l, err := plain.Listen(context.Background(), "tcp4", args[1])
 	if err != nil {
 		return err
 	}
 	var turn sync.Mutex
 	go serve(l, &turn, args[0], func(line string) (string, error) {
-		if err := forks.Ask(); err != nil { // an exit would pass for a crash, and be healed by a restart
+		if err := errors.Join(forks.Ask(), counter.ask()); err != nil { // an exit would pass for a crash, and be healed by a restart
 			fmt.Fprintln(os.Stderr, "ledger:", err)
 			return "", err
 		}

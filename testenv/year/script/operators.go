@@ -15,6 +15,7 @@ var operators = []Event{
 	event(Verb, "checkpoint", 6, "$W --dir DIR {||--final-state stopped}"),
 	event(Verb, "continue", 4, "$W", "$W --host ~$W"),
 	event(Verb, "cp", 4, "/etc/hostname $R:/data/note"),
+	event(Verb, "doctor", 4, "{db --to ~db|web --to ~web} --rehearse"),
 	event(Verb, "drill", 4, "$S", "web", "--host $H"),
 	event(Verb, "exec", 4, "$R -- sleep {0|1}"),
 	event(Verb, "points verify", 4, "$S"),
@@ -85,7 +86,7 @@ var operators = []Event{
 
 // ReadOnly lists the verbs that change nothing in a cluster.
 var ReadOnly = []string{
-	"completion", "config check", "config sample", "discover", "doctor", "explain", "health", "help", "logs", "metrics",
+	"completion", "config check", "config sample", "discover", "explain", "health", "help", "logs", "metrics",
 	"notify", "points cp", "points ls", "prove", "show", "status", "top", "unknown", "version", "watch",
 	"list", "list drills", "list groups", "list hosts", "list local", "list maintenances", "list moves", "list networks", "list operations",
 	"list operators", "list plans", "list points", "list services",
