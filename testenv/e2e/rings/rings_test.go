@@ -94,7 +94,7 @@ func TestAServiceHasPointsWithFilesOnlyWhileItsRingCannotMove(t *testing.T) {
 	fixture.Sh(t, c.Alpha.Host, `mkdir /srv/notes; cat >/usr/local/bin/notes <<'END'
 #!/usr/bin/perl
 use POSIX;
-system "echo start >>/srv/notes/starts";
+system "test -e /srv/notes/notes.pid || echo start >>/srv/notes/starts; echo $$ >/srv/notes/notes.pid";
 $SIG{USR1} = sub { $ring = syscall(425, 4, my $p = "\0" x 9 . "\x10" . "\0" x 110) }; # IORING_SETUP_SINGLE_ISSUER
 $SIG{USR2} = sub { POSIX::close($ring) };
 sleep while 1;
@@ -129,5 +129,5 @@ printf '[Service]\nExecStart=/usr/local/bin/notes\n' >/etc/systemd/system/notes.
 	fixture.Check(t, c.Alpha.Kill(t.Context()))
 	c.AwaitSilent(t, "alpha")
 	c.Do(t, "recover", "notes", "--off", "alpha", "--reason", "a power cut")
-	fixture.AwaitSh(t, c.Beta.Host, "it has started afresh on its files", `test "$(cat /srv/notes/starts /srv/notes/late | xargs)" = "start start late"`)
+	fixture.AwaitSh(t, c.Beta.Host, "it has started afresh on its files, without its old pid file", `test "$(cat /srv/notes/starts /srv/notes/late | xargs)" = "start start late"`)
 }

@@ -118,6 +118,9 @@ func (l *life) recover(t *testing.T) {
 	l.operate(t, "recover", l.name, "--off", "alpha", "--reason", "a power cut")
 	l.owner = l.Beta
 	l.awaitReady(t)
+	if why := l.Workload(t, l.name).Recovery.Unrestorable; why != "" {
+		t.Errorf("health has accepted a point that could not be restored: %s", why)
+	}
 	if l.cold == "" && l.stack(t) != stack {
 		t.Error("it was started anew, and not restored")
 	}

@@ -2,10 +2,13 @@ package snapshot
 
 import (
 	"context"
+	"slices"
 
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/state/records"
 )
 
 // A workload that CRIU cannot dump gets restore points without processes. They are taken like others, by an engine that
@@ -52,4 +55,12 @@ func (c *capture) checkKind() error {
 		return errs.New(errs.Conflict, "its processes can be saved by now: the point is taken again")
 	}
 	return nil
+}
+
+// notedPids returns Manifest.Pids for a running tree.
+func notedPids(r records.Record) (all []int) {
+	for _, pid := range r.Pids() {
+		all = append(all, pid, proc.InnerPid(pid))
+	}
+	return slices.Compact(all)
 }

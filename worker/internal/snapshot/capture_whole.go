@@ -112,6 +112,9 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		m.Servers = c.Servers()
 	}
 	m.Ports, _ = probe.ServedBy(append([]int{c.Record.Pid}, c.Record.Pids()...)) // a tree that has just ended has none
+	if c.filesOnly {
+		m.Pids = notedPids(c.Record)
+	}
 	if len(m.Links) > 0 {
 		m.Format = linksFormat
 	}

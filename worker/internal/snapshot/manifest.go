@@ -94,6 +94,8 @@ type Manifest struct {
 	// InMemory lists the tmpfs mounts whose files a restore point holds. Other checkpoints have them in CRIU's images.
 	InMemory []files.Tmpfs `json:"in_memory,omitempty"`
 
+	// Pids is Dir.NotedPids, if no images tell.
+	Pids []int `json:"pids,omitempty"`
 	// Staged is nil unless these are only the files for a rehearsal.
 	Staged *staged `json:"staged,omitempty"`
 

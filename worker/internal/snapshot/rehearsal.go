@@ -51,7 +51,7 @@ func SendFiles(ctx context.Context, s Subject, ports []int, out io.Writer) error
 	r := c.Record
 	m := Manifest{
 		Format: localFormat, Spec: r.Spec, Epoch: r.Epoch, Final: migration.Running, Made: time.Now().UTC(), Point: true,
-		Unit: r.Service.Name, Links: c.whole.links, Copies: c.copiesOfFiles(), Staged: &staged{Ports: ports, Pids: r.Pids()},
+		Unit: r.Service.Name, Links: c.whole.links, Copies: c.copiesOfFiles(), Staged: &staged{Ports: ports}, Pids: notedPids(r),
 	}
 	m.Copies = slices.DeleteFunc(m.Copies, fileCopy.ofManager) // a start makes those anew
 	var err error
@@ -70,7 +70,6 @@ func SendFiles(ctx context.Context, s Subject, ports []int, out io.Writer) error
 // staged marks the manifest of StageFiles.
 type staged struct {
 	Ports []int `json:"ports,omitempty"`
-	Pids  []int `json:"pids,omitempty"`
 }
 
 // StageFiles stores what SendFiles has written in the new directory path. One rehearsal may use it, and changes it.

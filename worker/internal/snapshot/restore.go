@@ -187,8 +187,8 @@ func (d *Dir) Pids() []int { return pids.OfImages(files.Through(d.images().File)
 
 // NotedPids returns the numbers that the stored tree's pid files may have: its own, and those on its host.
 func (d *Dir) NotedPids(m Manifest) []int {
-	if m.Staged != nil {
-		return m.Staged.Pids
+	if m.Pids != nil {
+		return m.Pids
 	}
 	c, _ := image.ReadConfinement(files.Through(d.images().File)) // a point may have no images
 	return slices.AppendSeq(d.Pids(), maps.Keys(c.HostPids))
@@ -207,7 +207,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 	if err := x.recreateEnded(ctx, r, u); err != nil {
 		return err
 	}
-	if err := pidns.RemoveStale(r.Spec.Carried(), x.From.NotedPids(x.Manifest)); err != nil {
+	if err := pidns.RemoveStale(r.Spec.Carried(), x.From.NotedPids(x.Manifest), x.Set.InUse()); err != nil {
 		r.Notes = append(r.Notes, "an old pid file may keep it from starting: "+err.Error())
 	}
 	if err := x.Set.MayRun(ctx); err != nil || !r.Spec.Traits().Sandboxed { // a service starts only after the restore

@@ -96,7 +96,7 @@ func (h *Host) addMember(ctx context.Context, re *rehearsal, index int, member w
 	if err != nil {
 		return none, err
 	}
-	_ = pidns.RemoveStale(slices.Collect(maps.Values(copies)), dir.NotedPids(m)) // as a recovery does; the start shows whether one is in the way
+	_ = pidns.RemoveStale(slices.Collect(maps.Values(copies)), dir.NotedPids(m), nil) // as a recovery does; the start shows whether one is in the way
 	ports, err := dir.Ports(m)
 	maps.Copy(re.layout.Volumes, copies)
 	re.layout.Links = append(re.layout.Links, links.Lacking(m.Links, m.Spec)...)

@@ -51,6 +51,7 @@ type Member struct {
 	failed  bool
 	idle    func()   // counts the member out of group.busy, once
 	awaited []string // its directories whose files another member brings
+	inUse   []string // see InUse
 }
 
 type key struct{}

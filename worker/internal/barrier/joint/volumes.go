@@ -20,6 +20,7 @@ var ErrOtherInstant = errors.New("their restore points are of different instants
 type copyOf struct {
 	member, dir string
 	instant     time.Time
+	filesOnly   bool
 }
 
 // Divide settles which member brings the files of each volume that several have in common. dirs are the member's own, and
@@ -30,11 +31,16 @@ func (m *Member) Divide(ctx context.Context, dirs []string, instant time.Time, f
 	}
 	var own []copyOf
 	for _, dir := range dirs {
-		own = append(own, copyOf{m.name, dir, instant})
+		own = append(own, copyOf{m.name, dir, instant, filesOnly})
 	}
 	all, err := Pool(ctx, m, claimed, own)
 	if err != nil {
 		return err
+	}
+	for _, c := range slices.Concat(all...) {
+		if !c.filesOnly {
+			m.inUse = append(m.inUse, c.dir)
+		}
 	}
 	for _, c := range own {
 		switch from := supplier(slices.Concat(all...), c.dir); {
@@ -62,4 +68,12 @@ func supplier(all []copyOf, dir string) copyOf {
 // Awaits reports whether another member brings the files of one of this member's volumes.
 func (m *Member) Awaits(dir string) bool {
 	return m != nil && slices.Contains(m.awaited, filepath.Clean(dir))
+}
+
+// InUse returns the volumes of the members whose processes are restored.
+func (m *Member) InUse() []string {
+	if m == nil {
+		return nil
+	}
+	return m.inUse
 }

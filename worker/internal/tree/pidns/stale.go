@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/worker/internal/host/mounts"
 )
 
 // marksCrash is the name of MongoDB's pid file, from whose content the server learns that it has to check its data.
@@ -15,8 +17,8 @@ const marksCrash = "mongod.lock"
 
 // RemoveStale removes the pid files of a dead tree from the volumes on which its program is about to start afresh. Their
 // numbers may be other processes' by now, and many servers then refuse to start. pids are those that the tree had. Below /run,
-// which a boot would have emptied, any number counts.
-func RemoveStale(volumes []string, pids []int) error {
+// which a boot would have emptied, any number counts, except in the directories inUse by processes that live on.
+func RemoveStale(volumes []string, pids []int, inUse []string) error {
 	root, err := unix.Open("/", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -25,7 +27,8 @@ func RemoveStale(volumes []string, pids []int) error {
 	found, _ := search(volumes)
 	for _, path := range found {
 		pid, _, _ := file{Path: path}.read(root)
-		isStale := slices.Contains(pids, pid) || pid > 0 && strings.HasPrefix(path, "/run/")
+		isInUse := slices.ContainsFunc(inUse, func(dir string) bool { return mounts.Below(dir, path) })
+		isStale := slices.Contains(pids, pid) || pid > 0 && strings.HasPrefix(path, "/run/") && !isInUse
 		if isStale && filepath.Base(path) != marksCrash && !slices.Contains(volumes, path) {
 			err = errors.Join(err, unlink(root, path))
 		}
