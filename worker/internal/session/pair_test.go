@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -62,6 +63,7 @@ type pair struct {
 	images  string // where hosts look for images; "" is where they are
 
 	attached session.Attached // of workers that start from now on
+	log      *slog.Logger     // the same
 }
 
 func newPair(t *testing.T) *pair {
@@ -106,7 +108,7 @@ func (p *pair) worker(host string, trees *sessiontest.Host) *session.Registry {
 	p.t.Cleanup(func() { j.Close() })
 	r := session.New(session.Config{
 		Host: host, Boot: "now", Trees: coldHost{trees, &p.cold}, Journal: j, Tracker: sessiontest.Tracker, Images: cmp.Or(p.images, p.dirs[host]),
-		MemoryFree: func() (int64, error) { return p.free.Load(), nil }, Stores: p.stores, StillFor: p.still, Nice: p.nice, Attached: p.attached,
+		MemoryFree: func() (int64, error) { return p.free.Load(), nil }, Stores: p.stores, StillFor: p.still, Nice: p.nice, Attached: p.attached, Log: p.log,
 		Dial: func(ctx context.Context, _ string, to workerapi.Peer, sent pki.Transfer, _ string) (net.Conn, error) {
 			return p.dial(ctx, host, to, sent)
 		},
