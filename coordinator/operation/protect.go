@@ -19,8 +19,8 @@ import (
 // firstPointPoll is how often the wait for a first restore point looks, and reports.
 const firstPointPoll = 500 * time.Millisecond
 
-// firstPointFailsFor is how long the wait goes on while the attempts at a first restore point fail.
-const firstPointFailsFor = time.Minute
+// The wait for a first restore point ends after firstPointTries failed attempts, but not before firstPointWithin.
+const firstPointTries, firstPointWithin = 5, time.Minute
 
 func checkProtect(ctx context.Context, j *job) error {
 	if err := j.req.Protect.Settings.Check(); err != nil {
@@ -194,7 +194,7 @@ func (p *protecting) give(ctx context.Context, name string, settings api.Protect
 // awaitPoint reports a workload until its first restore point is complete and tried, and its first off-site one.
 func (p *protecting) awaitPoint(ctx context.Context, name string) error {
 	var first time.Time // of the points that its host has sent; the point hosts' reports may still be of an earlier run
-	isWellAt := time.Now()
+	begun := time.Now()
 	for {
 		w, err := p.calls.Workload(p.lasting, name)
 		if err != nil {
@@ -212,11 +212,9 @@ func (p *protecting) awaitPoint(ctx context.Context, name string) error {
 		if err := noPoint(w); err != nil && time.Now().After(p.retryUntil) { // a later leader has yet to give its orders
 			return err
 		}
-		if late := w.Status.Points; w.HasPoint() || late == nil || late.Late == "" {
-			isWellAt = time.Now()
-		} else if time.Since(isWellAt) > firstPointFailsFor {
+		if said := w.Status.Points; !w.HasPoint() && said != nil && said.Missed >= firstPointTries && time.Since(begun) > firstPointWithin {
 			p.reportOn(name, w, nil)
-			p.unproven = errs.New(errs.Failed, "%s is protected, but has no restore point yet: %s", name, late.Late).
+			p.unproven = errs.New(errs.Failed, "%s is protected, but has no restore point yet: %s", name, said.Late).
 				WithNext("mend that; its host keeps trying: drover list points %s", name)
 			return nil
 		}

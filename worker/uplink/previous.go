@@ -24,6 +24,10 @@ func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	for i := range hb.Workloads {
 		hb.Workloads[i].KeptUntil = time.Time{}
 		hb.Workloads[i].Spec.Accepted = nil
+		if said := hb.Workloads[i].Points; said != nil {
+			hb.Workloads[i].Points = new(*said)
+			hb.Workloads[i].Points.Missed = 0
+		}
 	}
 	hb.Sessions = slices.Clone(hb.Sessions)
 	for i := range hb.Sessions {

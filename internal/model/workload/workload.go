@@ -234,6 +234,8 @@ type Points struct {
 	Stopped time.Duration `json:"stopped_ns,omitempty"`
 	// Late explains why a newer point is overdue, or is "".
 	Late string `json:"late,omitempty"`
+	// Missed counts the attempts at a point that have failed since the last success.
+	Missed int `json:"missed,omitempty"`
 	// Covered says that the newest point includes the workload's connections, and reflects everything that their peers
 	// have received.
 	Covered bool `json:"covered,omitempty"`

@@ -100,7 +100,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	}
 	switch {
 	case err == nil:
-		w.said.Late = ""
+		w.said.Late, w.said.Missed = "", 0
 	case errors.Is(err, ErrOver):
 		g.dismissLocked(w)
 	case w.ctx.Err() != nil: // the order has ended, which has cut the point short
@@ -110,7 +110,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		if w.said.Late == "" {
 			g.cfg.Log.Warn("no restore point could be taken; it is tried again", "workload", w.name, "error", err)
 		}
-		w.said.Late = with.explain(err).Error()
+		w.said.Late, w.said.Missed = with.explain(err).Error(), w.said.Missed+1
 	}
 	return next
 }
