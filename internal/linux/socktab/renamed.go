@@ -1,6 +1,7 @@
 package socktab
 
 import (
+	"errors"
 	"os"
 	"path"
 	"strings"
@@ -43,6 +44,22 @@ func Renamed(pid, fd int) string {
 		return otherLink(root, path.Dir(first), own)
 	}
 	return now
+}
+
+// IsAt reports whether clients reach a stream socket at a path, whichever name it was bound to.
+func (s Unix) IsAt(name string) bool {
+	var st unix.Stat_t
+	if s.File == 0 || unix.Stat(name, &st) != nil || uint32(st.Ino) != s.File {
+		return false
+	}
+	// The device would tell the file system, but stat gives another one on btrfs and overlayfs. So this asks whether the file has a
+	// socket. The wrong kind of client is refused before that socket notices.
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	return errors.Is(unix.Connect(fd, &unix.SockaddrUnix{Name: name}), unix.EPROTOTYPE)
 }
 
 func isConnection(fd int) bool {

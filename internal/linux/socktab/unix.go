@@ -12,20 +12,22 @@ import (
 
 // From linux/unix_diag.h.
 const (
-	requestLen        = 24                     // of struct unix_diag_req
-	messageLen        = 16                     // of struct unix_diag_msg, before the attributes
-	shown             = 0x1 | 0x4 | 0x8 | 0x10 // UDIAG_SHOW_NAME, _PEER, _ICONS and _RQLEN
-	nameAttribute     = 0                      // UNIX_DIAG_NAME
-	peerAttribute     = 2                      // UNIX_DIAG_PEER
-	waitingAttribute  = 3                      // UNIX_DIAG_ICONS
-	queuesAttribute   = 4                      // UNIX_DIAG_RQLEN
-	shutdownAttribute = 6                      // UNIX_DIAG_SHUTDOWN
+	requestLen        = 24                           // of struct unix_diag_req
+	messageLen        = 16                           // of struct unix_diag_msg, before the attributes
+	shown             = 0x1 | 0x2 | 0x4 | 0x8 | 0x10 // UDIAG_SHOW_NAME, _VFS, _PEER, _ICONS and _RQLEN
+	nameAttribute     = 0                            // UNIX_DIAG_NAME
+	fileAttribute     = 1                            // UNIX_DIAG_VFS
+	peerAttribute     = 2                            // UNIX_DIAG_PEER
+	waitingAttribute  = 3                            // UNIX_DIAG_ICONS
+	queuesAttribute   = 4                            // UNIX_DIAG_RQLEN
+	shutdownAttribute = 6                            // UNIX_DIAG_SHUTDOWN
 )
 
 // Unix is what the kernel tells of a unix socket. Other sockets are given by their inodes.
 type Unix struct {
 	Datagram bool
 	Name     string // see UnixName; an accepted connection has its listener's
+	File     uint32 // the lower half of the inode number of its file
 	Peer     uint32
 	Waiting  []uint32 // a listener's clients that it has not accepted; 0 for one that was closed
 	Unread   uint32   // bytes that a client has sent and nobody has read
@@ -67,6 +69,8 @@ func ListUnix() (map[uint32]Unix, error) {
 			switch {
 			case a.Type == nameAttribute:
 				s.Name = UnixName(string(a.Value))
+			case a.Type == fileAttribute && len(a.Value) >= 4:
+				s.File = binary.NativeEndian.Uint32(a.Value)
 			case a.Type == peerAttribute && len(a.Value) >= 4:
 				s.Peer = binary.NativeEndian.Uint32(a.Value)
 			case a.Type == queuesAttribute && len(a.Value) >= 8:

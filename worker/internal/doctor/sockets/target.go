@@ -2,12 +2,16 @@ package sockets
 
 import (
 	"slices"
+	"strconv"
+	"strings"
+	"sync"
 
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -31,48 +35,58 @@ func InspectTarget(inv workerapi.Inventory, here []workload.Status) Target {
 // CheckPaths refuses a target on which another program listens at one of the tree's socket paths.
 func (dst *Target) CheckPaths(f *base.Findings) {
 	for _, s := range dst.TakenPaths {
-		f.Refuse("sockets", "end that program, or start the service with a directory of its own there: `drover run NAME --run own -- COMMAND`, or a volume",
+		f.Refuse("sockets", "end that program, or give the service another path; a service of `drover run` gets directories of its own with `--run own`, or a volume",
 			"another program here listens at %s, as the service does", s)
 	}
 }
 
 // inspectUnixSockets finds local programs that listen at the tree's socket paths, which a restore would take from them.
-// It ignores the leftover copies that the move replaces.
+// It ignores those that the move replaces.
 func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.Status) {
-	if len(inv.Sockets) == 0 || !inv.Spec.SeesMounts() {
+	seesHost := inv.Spec.SeesMounts() || !inv.Spec.Traits().Sandboxed && !inv.Spec.Traits().OwnRoot
+	if len(inv.Sockets) == 0 || !seesHost {
 		return
 	}
 	bound, err := socktab.BoundUnix(proc.ThisThread)
 	if err != nil {
 		return
 	}
-	var left map[string]bool // the sockets of those copies
-	for _, s := range bound {
-		if !slices.Contains(inv.Sockets, s.Name) || slices.Contains(dst.TakenPaths, s.Name) {
-			continue
+	described, _ := socktab.ListUnix() // without that table, only the bound names count
+	left := sync.OnceValue(func() map[string]bool { return replacedSockets(inv, here) })
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(inv.Sockets))) { // each accepted connection has its path too
+		takes := func(s socktab.Bound) bool {
+			return s.Listening && (s.Name == path || described[s.Inode].IsAt(path)) && !left()[base.SocketName(s.Inode)]
 		}
-		if left == nil {
-			left = replacedSockets(inv, here)
-		}
-		if s.Listening && !left[base.SocketName(s.Inode)] {
-			dst.TakenPaths = append(dst.TakenPaths, s.Name)
+		if slices.ContainsFunc(bound, takes) {
+			dst.TakenPaths = append(dst.TakenPaths, path)
 		}
 	}
 }
 
-// replacedSockets lists the sockets of the leftover copies that a move replaces.
+// replacedSockets lists the sockets of the leftover copies that a move replaces. For a unit it adds those of this host's unit of
+// that name, and of systemd's socket units, which have checks of their own.
 func replacedSockets(inv workerapi.Inventory, here []workload.Status) map[string]bool {
-	all := map[string]bool{}
+	var pids []int
 	for _, w := range here {
-		if !inv.Replaces(w) || w.Cgroup == "" {
-			continue
+		if inv.Replaces(w) && w.Cgroup != "" {
+			own, _ := cgroup.Group(w.Cgroup).Pids()
+			pids = append(pids, own...)
 		}
-		pids, _ := cgroup.Group(w.Cgroup).Pids()
-		for d := range proc.Descriptors(pids...) {
-			if object := d.Object(); object != "" {
-				all[object] = true
-			}
+	}
+	if inv.Unit != "" {
+		everyone, _ := proc.All() // without the list, their sockets count as taken
+		pids = append(pids, slices.DeleteFunc(everyone, func(pid int) bool { return pid != 1 && !isInUnit(pid, inv.Unit) })...)
+	}
+	all := map[string]bool{}
+	for d := range proc.Descriptors(pids...) {
+		if object := d.Object(); object != "" {
+			all[object] = true
 		}
 	}
 	return all
+}
+
+func isInUnit(pid int, unit string) bool {
+	group, _ := proc.Cgroup(strconv.Itoa(pid)) // it may have ended
+	return strings.Contains(group+"/", "/"+supervisor.Systemd(unit).Name+"/")
 }
