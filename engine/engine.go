@@ -321,6 +321,10 @@ type RestoreRequest struct {
 	// allows. An error ends the restore and leaves nothing behind.
 	AtReady func(ctx context.Context) (lazy bool, err error) `json:"-"`
 
+	// Trial says that the hold will be aborted. The engine may leave out slow work that only a running tree needs, and Commit
+	// may fail.
+	Trial bool `json:",omitempty"`
+
 	// Timeout is the longest time without progress between AtReady and the hold. The default is 60 s.
 	Timeout time.Duration
 }

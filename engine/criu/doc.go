@@ -70,7 +70,8 @@
 // # Sockets
 //
 // CRIU gets plain stand-ins for sockets with multipath TCP or kernel TLS (layers.go). drover binds the sockets that need
-// another address or an order (bindings.go), and gives unix listeners their users back (unixusers.go).
+// another address or an order (bindings.go), gives unix listeners their users back (unixusers.go), and makes the unix
+// connections between different users (peerusers.go).
 //
 // # Repeated dumps
 //

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +16,7 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/sysv"
+	"drover/internal/linux/taskstate"
 )
 
 // CRIU restores some kernel state wrongly, without an error. A dump adds to the images what is needed to do better, and
@@ -34,6 +36,9 @@ func amendImages(t engine.Tree, images string, s survey, o engine.Options) error
 		return errs.New(errs.Refused, "dump pid %d: process %d runs its program from a memfd, which CRIU cannot restore: %w", root, s.fromMemory, engine.ErrMoment).
 			WithNext("try again when that process has ended, or move it with --mode cold")
 	}
+	if cause := taskstate.RootsFile; s.rootsFile != "" {
+		return errs.New(errs.Refused, "dump pid %d: a process %s%s: %w", root, cause.Detail, s.rootsFile, engine.ErrMoment).WithNext("%s", cause.Fix)
+	}
 	if err := checkWaitingUsers(t, all.Sockets, s); err != nil {
 		return err
 	}
@@ -51,6 +56,9 @@ func amendImages(t engine.Tree, images string, s survey, o engine.Options) error
 	if err != nil {
 		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
 	}
+	if err := savePeers(t, images, &all, &s, o); err != nil {
+		return err
+	}
 	if err := cmp.Or(image.WriteRepairs(images, all), all.ForgetUnlinked(images), all.RenameUnix(images, s.renamed)); err != nil {
 		return err
 	}
@@ -58,7 +66,7 @@ func amendImages(t engine.Tree, images string, s survey, o engine.Options) error
 	if errors.Is(err, engine.ErrMoment) {
 		return errs.New(errs.Refused, "dump pid %d: %w", root, err).WithNext("%s", untilClosed)
 	}
-	err = errors.Join(err, saveAddresses(root, images, all.Sockets), saveListeners(images, all.Sockets, s))
+	err = errors.Join(err, saveAddresses(root, images, all.Sockets), saveListeners(images, all.Sockets, s), saveSteered(images, all.Sockets))
 	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images), s.unsearched, saveList(images, databasesImage, s.databases))
 }
 
@@ -84,6 +92,7 @@ type repairs struct {
 	withheld  map[uint64][]image.Packet // see image.Repairs.WithholdQueues
 	late      []image.Socket
 	listeners []unixListener
+	ofUsers   *userConnections
 	creators  []sysv.Object
 	databases []database
 	images    string
@@ -94,7 +103,7 @@ type repairs struct {
 
 // readRepairs prepares the images for the CRIU with that pid.
 func readRepairs(criu int, images string) (r repairs, err error) {
-	r.images = images
+	r.images, r.ofUsers = images, &userConnections{}
 	if err := image.ReturnOriginals(images); err != nil { // an earlier restore may have been killed
 		return r, err
 	}
@@ -113,6 +122,10 @@ func readRepairs(criu int, images string) (r repairs, err error) {
 	if r.inFlight, err = r.InFlight(images); err != nil {
 		return r, err
 	}
+	if err := r.ofUsers.read(images, r.Repairs); err != nil {
+		return r, err
+	}
+	maps.DeleteFunc(r.inFlight, func(id uint64, _ int) bool { return r.ofUsers.has(id) })
 	if r.withheld, err = r.WithholdQueues(images, r.inFlight); err != nil {
 		return r, err
 	}
@@ -151,7 +164,7 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 			return err
 		}
 	}
-	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds)+len(r.inFlight)+len(r.late)+len(r.listeners) == 0 {
+	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds)+len(r.inFlight)+len(r.late)+len(r.listeners)+len(r.ofUsers.all) == 0 {
 		return nil
 	}
 	m, err := membersOf(root, r.images)
@@ -167,7 +180,7 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 	if err != nil {
 		return errs.New(errs.Failed, "restore: set the state of its open files: %w", err)
 	}
-	if err := r.resend(m); err != nil {
+	if err := cmp.Or(r.ofUsers.finish(m), r.resend(m)); err != nil {
 		return err
 	}
 	if err := cmp.Or(bindLate(m, r.late), listenAsUsers(m, r.listeners)); err != nil {

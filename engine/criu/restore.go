@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
+	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/lazy"
@@ -46,6 +47,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	r.freeze, r.leaves = e.resumer.Late(), r.newDeparture()
 	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
 	r.carried = r.newCarriedFiles()
+	r.rings.isTrial = req.Trial
 	r.s.beside = append(r.s.beside, r.carried, &r.rings)
 	defer image.ReturnOriginals(osfile.Path(req.Images, ".")) //nolint:errcheck // the next restore tries again
 	late, err := r.prepare(ctx, &req, inherit)
@@ -142,7 +144,13 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 			blank.Close()
 		}
 	}()
+	pidfd, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err != nil {
+		return nil, nil, errs.New(errs.Failed, "restore: %w", err)
+	}
 	given := maps.Clone(logSockets)
+	given[ownPidfd] = os.NewFile(uintptr(pidfd), ownPidfd)
+	defer given[ownPidfd].Close()
 	given[image.BlankKey], given[image.PlaceholderKey], given[image.RingKey] = blank, blank, blank
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
@@ -238,6 +246,9 @@ func (r *restore) giveUp() {
 // mayRun returns an error if the tree must not run yet. Otherwise it unlocks the network. As in CRIU, that happens
 // before the sockets leave repair mode.
 func (r *restore) mayRun() error {
+	if r.rings.isTrial {
+		return errs.New(errs.Invalid, "the copy of a trial must not run")
+	}
 	if r.relay != nil {
 		if err := r.relay.Release(); err != nil {
 			return err
@@ -341,6 +352,7 @@ func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 	if r.repairs, err = readRepairs(r.s.cmd.Process.Pid, osfile.Path(r.s.images, ".")); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
+	r.s.beside = append(r.s.beside, r.repairs.ofUsers)
 	if r.registers, err = readRegisters(osfile.Path(r.s.images, ".")); err != nil {
 		return err
 	}

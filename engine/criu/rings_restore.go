@@ -14,8 +14,9 @@ import (
 
 // ringCopies has the new io_uring instances of a restore, until the tree takes them. See package iouring.
 type ringCopies struct {
-	copies map[image.Descriptor]*iouring.Copy
-	rings  []iouring.Ring // those of the images
+	copies  map[image.Descriptor]*iouring.Copy
+	rings   []iouring.Ring // those of the images
+	isTrial bool           // the tree will not run, so the copies are not wound
 }
 
 // windAhead makes and winds the copies of a forecast: a list of rings in JSON.
@@ -56,7 +57,12 @@ func placeOf(r iouring.Ring) image.Descriptor { return image.Descriptor{Pid: r.P
 // complete makes the copies equal the rings of the complete images.
 func (c *ringCopies) complete(ctx context.Context, images string) (err error) {
 	if c.rings, err = loadList[iouring.Ring](images, ringsImage); err == nil {
-		err = c.each(c.rings, func(r iouring.Ring, of *iouring.Copy) error { return of.Become(ctx, r) })
+		err = c.each(c.rings, func(r iouring.Ring, of *iouring.Copy) error {
+			if c.isTrial {
+				r.Handled = 0
+			}
+			return of.Become(ctx, r)
+		})
 	}
 	return errs.WrapAs(errs.Failed, err, "restore: rebuild its io_uring")
 }

@@ -15,26 +15,30 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
+	"drover/internal/linux/taskstate"
 )
 
 // survey holds the state of a tree's open files that CRIU does not save.
 type survey struct {
-	options    map[uint64][]image.SocketOption // by the socket's inode
-	extras     map[uint64]sockopt.Extras       // likewise
-	renamed    map[uint64]string               // likewise; see socktab.Renamed
-	semaphores map[image.Descriptor]bool
-	failed     map[uint64]error // by the socket's inode; CRIU's own sockets come and go
-	unread     error            // why semaphores is incomplete
-	databases  []database
-	unsearched error // why databases is incomplete
-	fromMemory int   // a process whose program is a memfd, by its pid in the tree; 0 if there is none
+	options     map[uint64][]image.SocketOption // by the socket's inode
+	extras      map[uint64]sockopt.Extras       // likewise
+	renamed     map[uint64]string               // likewise; see socktab.Renamed
+	ofOtherUser map[uint64]bool                 // likewise; see notePeer
+	users       map[int]int                     // see userOf
+	semaphores  map[image.Descriptor]bool
+	failed      map[uint64]error // by the socket's inode; CRIU's own sockets come and go
+	unread      error            // why semaphores is incomplete
+	databases   []database
+	unsearched  error  // why databases is incomplete
+	fromMemory  int    // a process whose program is a memfd, by its pid in the tree; 0 if there is none
+	rootsFile   string // the path of a file for which taskstate.GainsAsRoots is true, or ""
 }
 
 // surveyOf reads the survey of a frozen tree while CRIU dumps it.
 func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks) survey {
 	s := survey{
 		options: map[uint64][]image.SocketOption{}, extras: map[uint64]sockopt.Extras{}, renamed: map[uint64]string{},
-		semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{},
+		semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}, ofOtherUser: map[uint64]bool{}, users: map[int]int{},
 	}
 	defaults := defaultsBeside(t.Pid)
 	pids := slices.DeleteFunc(proc.Tree(t.Pid, t.Cgroup), tasks.hides) // a plain fork has its parent's program, sockets and eventfds
@@ -46,11 +50,15 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks
 		object := d.Object()
 		if object == "" {
 			open.note(d)
+			if path := d.Target(); taskstate.GainsAsRoots(d.Pid, d.Path(), path) {
+				s.rootsFile = path
+			}
 		}
 		if inode, is := proc.SocketInode(object); is {
 			if _, seen := s.options[inode]; !seen {
 				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) error { return s.noteSocket(t.Pid, inode, fd, defaults) })
 			}
+			s.notePeer(d.Pid, inode)
 		}
 		if object == kernelstate.Eventfd {
 			s.noteEventfd(d.Pid, d.FD)

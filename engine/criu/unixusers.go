@@ -12,8 +12,8 @@ import (
 )
 
 // A unix socket remembers who has listened or connected, and tells the other end (SO_PEERCRED). CRIU does both as root.
-// drover listens once more as the right user. It cannot connect again, so a dump waits while a server has yet to accept a
-// client that it would take for root.
+// drover listens once more as the right user. A dump waits while a server has yet to accept a client that it would take for
+// root. peerusers.go handles the connections that are accepted.
 
 // listenersImage lists the unix listeners of other users than root.
 const listenersImage = "drover-listeners.img"

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	_ "embed"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -55,11 +56,20 @@ func (v *outside) answerToSignal(t *testing.T) (said string) {
 	return said
 }
 
-func TestUnixSocketsWithDrawnHistoriesAreLikeTheirTwins(t *testing.T) {
+func TestUnixSocketsWithDrawnHistoriesAreLikeTheirTwins(t *testing.T) { compareHistories(t, 1) }
+
+func TestUnixConnectionsBetweenUsersKeepTheirPeers(t *testing.T) { compareHistories(t, 2, "users") }
+
+func compareHistories(t *testing.T, restores int, more ...string) {
 	onHost(t, func() {
 		seed := fmt.Sprint(testseed.Seed(t))
-		twin, v := startTwoProcesses(t, unixHistories, t.TempDir(), seed), startTwoProcesses(t, unixHistories, t.TempDir(), seed)
-		must(t, v.dumpAndRestore(t))
+		start := func() *outside {
+			return startTwoProcesses(t, append([]string{unixHistories, t.TempDir(), seed}, more...)...)
+		}
+		twin, v := start(), start()
+		for range restores {
+			must(t, v.dumpAndRestore(t))
+		}
 		got, want := strings.Split(v.answerToSignal(t), "\n"), strings.Split(twin.answerToSignal(t), "\n")
 		if len(got) != len(want) || got[len(got)-1] != "done" {
 			t.Fatalf("it says %q, and its twin %q", got, want)
@@ -96,6 +106,42 @@ print((first + b.recv(9) + a.recv(9)).decode(), flush=True)`
 		must(t, v.dumpAndRestore(t))
 		if said := v.answerToSignal(t); !strings.HasSuffix(said, "done") {
 			t.Error(said)
+		}
+	})
+}
+
+func TestADumpIsRefusedIfACopyWouldGainRootsRights(t *testing.T) {
+	const program = `
+import fcntl, os, signal, socket, sys
+def pair():
+    os.seteuid(30)
+    ends = socket.socketpair()
+    os.seteuid(0)
+    return ends
+a, b = pair()
+def in_flight():
+    with open("/dev/null") as passed:
+        socket.send_fds(a, [b"c"], [passed.fileno()])
+def keep_as_user(path):
+    os.open(path, os.O_RDONLY)
+    os.setuid(30)
+eval(sys.argv[1])
+os.fork()
+os.write(1, b"ready\n"), signal.pause()`
+	onHost(t, func() {
+		for call, want := range map[string]string{
+			`fcntl.fcntl(a, 10, signal.SIGUSR1)`: "F_SETSIG",
+			`in_flight()`:                        "unread descriptors",
+			`keep_as_user("/proc/self/pagemap")`: "/pagemap",
+		} {
+			v := startTwoProcesses(t, program, call)
+			images, err := os.Open(t.TempDir())
+			must(t, err)
+			defer images.Close()
+			_, err = criu.New(criu.Config{Injector: startInjector}).Dump(t.Context(), engine.DumpRequest{Tree: v.tree, Images: images})
+			if !errors.Is(err, engine.ErrMoment) || !strings.Contains(err.Error(), want) {
+				t.Errorf("the dump after %s: %v", call, err)
+			}
 		}
 	})
 }

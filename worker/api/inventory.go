@@ -169,7 +169,7 @@ const (
 	Sealed          = "sealed"            // mseal
 
 	LimitedSpeculation = "limited-speculation" // prctl's PR_SET_SPECULATION_CTRL
-	TaskState          = "task-state"          // any state of package taskstate, which a host of protocol.Previous loses
+	TaskState          = "task-state"          // state of package taskstate or a steered SO_REUSEPORT group, which a host of protocol.Previous loses
 )
 
 // Ring begins the entry of Inventory.Needs for an io_uring. The rest describes the source's, as an iouring.Kernel.

@@ -14,12 +14,15 @@ func originalOf(dir, name string) string {
 	return filepath.Join(dir, strings.TrimSuffix(name, ".img")+".whole")
 }
 
-// keepOriginal comes before an image is replaced.
+// keepOriginal comes before an image is replaced. Only its first call for an image counts.
 func keepOriginal(dir, name string) error {
-	return os.Link(filepath.Join(dir, name), originalOf(dir, name))
+	if err := os.Link(filepath.Join(dir, name), originalOf(dir, name)); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
 }
 
-// ReturnOriginals undoes WithholdQueues and Unbind, also if a crash has interrupted them. It is idempotent.
+// ReturnOriginals undoes WithholdQueues, Unbind and Disconnect, also if a crash has interrupted them. It is idempotent.
 func ReturnOriginals(dir string) error {
 	return errors.Join(returnOriginal(dir, queuesImage), returnOriginal(dir, filesImage))
 }

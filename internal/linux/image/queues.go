@@ -18,42 +18,35 @@ const (
 // Queues returns the packets that wait to be read in the unix sockets of a dump, by their inodes. It leaves out
 // descriptors that they carry.
 func Queues(dir string) (map[uint32][][]byte, error) {
-	byID, err := readQueues(dir)
+	byID, err := Packets(dir)
 	if err != nil || len(byID) == 0 {
 		return map[uint32][][]byte{}, err
 	}
 	files, err := ReadRepairs(dir)
 	all := map[uint32][][]byte{}
 	for _, s := range files.Sockets {
-		if packets := byID[s.ID].packets; packets != nil {
-			all[uint32(s.Inode)] = packets
+		for _, p := range byID[s.ID] {
+			all[uint32(s.Inode)] = append(all[uint32(s.Inode)], p.Data)
 		}
 	}
 	return all, err
 }
 
-// queue is what waits to be read in a socket.
-type queue struct {
-	packets     [][]byte
-	descriptors int // how many the packets carry
-}
-
-// readQueues returns the queues by the ids of their sockets.
-func readQueues(dir string) (map[uint64]queue, error) {
+// Packets returns what waits to be read in the unix sockets of a dump, by their ids.
+func Packets(dir string) (map[uint64][]Packet, error) {
 	content, err := os.ReadFile(filepath.Join(dir, queuesImage))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(content) == 0 {
-		return map[uint64]queue{}, nil
+		return map[uint64][]Packet{}, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("read image: %w", err)
 	}
 	return packetsIn(content)
 }
 
-func packetsIn(content []byte) (map[uint64]queue, error) {
-	all := map[uint64]queue{}
+func packetsIn(content []byte) (map[uint64][]Packet, error) {
+	all := map[uint64][]Packet{}
 	err := eachPacket(content, func(receiver uint64, p Packet, _ []byte) {
-		q := all[receiver]
-		all[receiver] = queue{append(q.packets, p.Data), q.descriptors + len(p.Files)}
+		all[receiver] = append(all[receiver], p)
 	})
 	if err != nil {
 		return nil, err

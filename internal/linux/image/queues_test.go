@@ -15,7 +15,7 @@ func queuesOf(packets ...string) []byte {
 
 func TestQueuedPacketsKeepTheirBounds(t *testing.T) {
 	whole := queuesOf("1", "22")
-	if got, err := packetsIn(whole); !reflect.DeepEqual(got, map[uint64]queue{7: {packets: [][]byte{[]byte("1"), []byte("22")}}}) {
+	if got, err := packetsIn(whole); !reflect.DeepEqual(got, map[uint64][]Packet{7: {{Data: []byte("1")}, {Data: []byte("22")}}}) {
 		t.Errorf("the packets are %v: %v", got, err)
 	}
 	if got, err := packetsIn(whole[:len(whole)-1]); err == nil {
@@ -29,8 +29,8 @@ func FuzzQueues(f *testing.F) {
 		all, _ := packetsIn(image)
 		left := len(image)
 		for _, q := range all {
-			for _, p := range q.packets {
-				if left -= len(p); left < 0 {
+			for _, p := range q {
+				if left -= len(p.Data); left < 0 {
 					t.Fatal("the packets are larger than their image")
 				}
 			}

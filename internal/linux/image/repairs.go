@@ -90,10 +90,11 @@ type Socket struct {
 	HasLayer     bool     // see End.HasLayer
 	Binding      *Binding // nil unless it has a port and no peer
 
-	UnixBacklog int    // of a unix listener
-	Peer        uint64 // the inode at the other end of a unix socket of the tree, or 0
-	Unlinked    bool   // see HasUnlinked
-	ShutDown    bool   // a unix socket is shut down in either direction
+	UnixBacklog int      // of a unix listener
+	Peer        uint64   // the inode at the other end of a unix socket of the tree, or 0
+	Unlinked    bool     // see HasUnlinked
+	ShutDown    bool     // a unix socket is shut down in either direction
+	Unix        *UnixEnd // nil unless it is such an end
 }
 
 // SocketOption is a value for setsockopt(2).

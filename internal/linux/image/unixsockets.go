@@ -15,6 +15,7 @@ func (s Socket) withUnix(f fields) Socket {
 	if f.number(unixFlags)&unixExtern == 0 {
 		s.Peer = f.number(unixPeer)
 	}
+	s.Unix = unixEndOf(f)
 	s.UnixBacklog = int(f.number(unixBacklog))
 	s.ShutDown = f.number(unixShutdown) != 0
 	s.Unlinked = f.number(unixDeleted) != 0 && f.number(unixType) != unix.SOCK_DGRAM && f.number(unixState) == unix.BPF_TCP_ESTABLISHED
@@ -76,10 +77,12 @@ func (r Repairs) InFlight(dir string) (map[uint64]int, error) {
 	if len(peers) == 0 {
 		return all, nil
 	}
-	queues, err := readQueues(dir)
+	queues, err := Packets(dir)
 	for _, s := range r.Sockets {
-		if n := queues[s.ID].descriptors; n > 0 && peers[s.Peer] == s.Inode {
-			all[s.ID] = n
+		for _, p := range queues[s.ID] {
+			if len(p.Files) > 0 && peers[s.Peer] == s.Inode {
+				all[s.ID] += len(p.Files)
+			}
 		}
 	}
 	return all, err

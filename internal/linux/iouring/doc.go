@@ -16,7 +16,8 @@
 //
 // A program keeps the positions of the queues in its own memory too, and no call sets the kernel's. So a new ring
 // is wound: it handles as many empty requests as the old one has handled, modulo 2³². A move does that during its
-// rounds. A restore from a checkpoint or a restore point waits for it. BenchmarkWinding measures the rate.
+// rounds. A restore from a checkpoint or a restore point waits for it, before any time limit of the engine begins. A trial
+// leaves it out. BenchmarkWinding measures the rate.
 //
 // A program also keeps pointers into the queues' memory, and the features that the kernel has announced. So the target's
 // [Kernel] must have the same layout, and no fewer features. The layout has changed with Linux 6.6.

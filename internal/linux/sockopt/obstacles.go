@@ -24,6 +24,8 @@ type Extras struct {
 	Place    int
 	// Listener is who has called listen on a unix socket, or nil.
 	Listener *User
+	// Peer is who has made the other end of a unix socket that neither listens nor has datagrams, or nil.
+	Peer *User
 }
 
 // The values of Extras.Guard.
@@ -53,6 +55,11 @@ func ReadExtras(fd int) (x Extras, err error) {
 	if err == nil && k.family == unix.AF_UNIX && k.listens != 0 {
 		user, err := PeerUser(fd)
 		return Extras{Listener: &user}, err
+	}
+	if err == nil && k.family == unix.AF_UNIX && k.kind != unix.SOCK_DGRAM {
+		if user, err := PeerUser(fd); err == nil { // one that is not connected has none
+			x.Peer = &user
+		}
 	}
 	if err != nil || k.family != unix.AF_INET && k.family != unix.AF_INET6 {
 		return x, err
@@ -126,6 +133,12 @@ func (k socketKind) hasHeaders(fd int) bool {
 func isOn(fd, level, name int) bool {
 	value, err := unix.GetsockoptInt(fd, level, name)
 	return err == nil && value != 0
+}
+
+// HasFilter reports whether a socket has a filter of either kind.
+func HasFilter(fd int) bool {
+	length, err := filterLength(fd)
+	return length > 0 || errors.Is(err, unix.EACCES)
 }
 
 // filterLength returns the length of a socket's classic filter. It fails with EACCES for an eBPF program.

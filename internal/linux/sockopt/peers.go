@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -53,4 +54,43 @@ func (u User) Does(f func() error) error {
 		return err
 	}
 	return errors.Join(f(), set(unix.SYS_SETRESUID, own))
+}
+
+// PairNaming returns two connected unix sockets, whose PeerUser are first and second. It calls Does, so the calling thread
+// must be discarded. The first socket has an automatic name.
+func PairNaming(kind int, first, second User) (fds [2]int, err error) {
+	listener, err := unix.Socket(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return fds, err
+	}
+	defer unix.Close(listener)
+	if fds[1], err = unix.Socket(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
+		return fds, err
+	}
+	err = errors.Join(unix.Bind(listener, &unix.SockaddrUnix{}), second.Does(func() error { return unix.Listen(listener, unix.SOMAXCONN) }))
+	address, unnamed := unix.Getsockname(listener)
+	if err = errors.Join(err, unnamed); err == nil {
+		err = first.Does(func() error { return unix.Connect(fds[1], address) })
+	}
+	if err == nil {
+		fds[0], err = acceptOwn(listener)
+	}
+	if err != nil {
+		unix.Close(fds[1])
+	}
+	return fds, err
+}
+
+// acceptOwn accepts the connection that this process has made. Any other can connect to an abstract name too.
+func acceptOwn(listener int) (int, error) {
+	for {
+		fd, _, err := unix.Accept4(listener, unix.SOCK_CLOEXEC)
+		if err != nil {
+			return -1, err
+		}
+		if peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil && int(peer.Pid) == os.Getpid() {
+			return fd, nil
+		}
+		unix.Close(fd)
+	}
 }

@@ -3,6 +3,7 @@ package sockopt
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,6 +60,18 @@ func CopyForCRIU(to, from, family int) error {
 		}
 	}
 	return Set(to, Get(from, append(OfCRIU(family), optionsAt(unix.SOL_SOCKET, unix.SO_BUF_LOCK, unix.SO_BINDTOIFINDEX)...)))
+}
+
+// OfUnixEnd returns the options that give a new unix socket what CRIU would restore of this one, except a filter.
+func OfUnixEnd(fd int) (all []image.SocketOption) {
+	for _, names := range [][2]int{{unix.SO_SNDBUF, unix.SO_SNDBUFFORCE}, {unix.SO_RCVBUF, unix.SO_RCVBUFFORCE}} {
+		size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, names[0])  // every socket has these options
+		half := binary.NativeEndian.AppendUint32(nil, uint32(size/2)) // the kernel doubles it
+		all = append(all, image.SocketOption{Level: unix.SOL_SOCKET, Name: names[1], Value: half})
+	}
+	return append(all, Get(fd, optionsAt(unix.SOL_SOCKET, unix.SO_BUF_LOCK, unix.SO_PRIORITY, unix.SO_RCVLOWAT, unix.SO_MARK, unix.SO_SNDTIMEO,
+		unix.SO_RCVTIMEO, unix.SO_REUSEADDR, unix.SO_PASSCRED, unix.SO_PASSSEC, unix.SO_DONTROUTE, unix.SO_NO_CHECK, unix.SO_BROADCAST,
+		unix.SO_KEEPALIVE, unix.SO_OOBINLINE, unix.SO_LINGER))...)
 }
 
 // OfConnection returns all options that move with a TCP connection: those of OfCRIU, and those that Changed looks at.

@@ -6,7 +6,7 @@ var file = Struct{"file", []Group{
 	{Carried, "f_path __f_path f_inode f_mapping f_op f_mode f_pos f_ep", "CRIU and package carry"},
 	{Carried, "f_flags f_iocb_flags", "CRIU, except for O_DIRECTORY, which matters only to the open"},
 	{Refused, "private_data", "CRIU and engine/criu/repair.go carry the kinds that they know; the doctor and CRIU refuse the others"},
-	{Harmless, "f_cred", "the restore opens the file; only some files of /proc and /sys check their opener; they keep their access mode"},
+	{Refused, "f_cred", "root opens the copy; package taskstate refuses the files that go by their opener alone, and netlink also checks the sender"},
 	{Harmless, "f_wb_err f_sb_err", "they report errors of the source's disk; a move flushes the files on the target"},
 	{Harmless, "f_ra", ofHost},
 	{Harmless, "f_lock f_pos_lock f_pipe f_version f_count f_ref f_task_work f_llist f_rcuhead f_work f_freeptr", bookkeeping},

@@ -18,9 +18,10 @@ var sockStruct = Struct{"sock", []Group{
 	{Refused, "sk_reuseport_cb", "a classic program and the order of its group are carried, and sockopt.ReadExtras finds eBPF"},
 	{Refused, "sk_policy sk_validate_xmit_skb", "an IPsec policy, or TLS in a network card: sockopt.ReadExtras"},
 	{Refused, "sk_ack_backlog", "a dump waits until TCP connections are accepted"},
-	{Harmless, "sk_peer_cred sk_peer_pid",
-		"listeners and connections between members of a set keep the user, and a dump waits for a client of another user to be " +
-			"accepted; an accepted connection within a tree names root, but its server has asked by then"},
+	{Carried, "sk_peer_cred",
+		"engine/criu/unixusers.go and peerusers.go, and package pairs; a user's connection with itself names root, which gives it nothing " +
+			"over its own process, and a server asks a datagram for its sender"},
+	{Harmless, "sk_peer_pid", "it can name a process of drover; a pid may have been reused anyway, so it is no ground for trust"},
 	{Harmless, "sk_err sk_err_soft sk_error_queue", "a failed connection stays closed, and a datagram socket may miss an error anyway"},
 	{Harmless, "sk_user_data sk_bpf_storage sk_bpf_cb_flags sk_user_frags",
 		"state of the host's BPF programs, tunnels and devices; a tree with such a descriptor is refused"},

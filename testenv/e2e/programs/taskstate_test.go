@@ -136,6 +136,7 @@ func TestStateThatCRIULeavesOutIsRefused(t *testing.T) {
 		{"sealed", "seal"},
 		{"denied", "protection key"},
 		{"stat", "/task/"},
+		{"opener", "root's rights"},
 	} {
 		t.Run(c.kind, func(t *testing.T) {
 			t.Parallel() // the doctor watches each state for seconds

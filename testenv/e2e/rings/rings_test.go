@@ -2,6 +2,7 @@ package rings
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,12 +12,15 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
 const address = "10.77.0.50"
+
+var windingTime = flag.Duration("winding", 70*time.Second, "how long a failover is kept winding; the default outlasts its lease and the limit of a stalled restore")
 
 // log is testenv/victims/uring in a cluster.
 type log struct {
@@ -130,4 +134,51 @@ printf '[Service]\nExecStart=/usr/local/bin/notes\n' >/etc/systemd/system/notes.
 	c.AwaitSilent(t, "alpha")
 	c.Do(t, "recover", "notes", "--off", "alpha", "--reason", "a power cut")
 	fixture.AwaitSh(t, c.Beta.Host, "it has started afresh on its files, without its old pid file", `test "$(cat /srv/notes/starts /srv/notes/late | xargs)" = "start start late"`)
+}
+
+func TestAFailoverWaitsForALongWindingAndATrialDoesNot(t *testing.T) {
+	const earlierRequests = "50000000"
+	l := newLog(t)
+	fixture.Sh(t, l.Alpha.Host, fmt.Sprintf(`ip addr add %s/24 dev eth0
+printf '%%s\n' '[Service]' 'ExecStart=/usr/local/bin/uring /var/lib/records/log 7000 %s' StateDirectory=records ProtectSystem=strict \
+	>/etc/systemd/system/log.service
+systemctl start log`, address, earlierRequests))
+	fixture.AwaitSh(t, l.Alpha.Host, "it listens", "ss -Hltn sport 7000 | grep -q .")
+	l.Do(t, "adopt", "log", "--host", "alpha", "--unit", "log", "--address", address+"/24")
+	l.Do(t, "prepare", "beta")
+	l.grows(t)
+	l.Do(t, "protect", "log", "--every", "1h", "--auto", "--lease", "20s")
+	l.AwaitWorkload(t, "log", "it can fail over", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
+	ofTrial := keepersTime(t, l.Beta)
+
+	fixture.Check(t, l.Alpha.Kill(t.Context()))
+	fixture.AwaitSh(t, l.Beta.Host, "a keeper winds the ring", "for pid in $(cat "+keepers+"/cgroup.procs); do ls -l /proc/$pid/fd; done | grep -q io_uring")
+	fixture.Sh(t, l.Beta.Host, "echo 1 >"+keepers+"/cgroup.freeze") // so it takes as long as billions of requests, without their load
+	epoch := l.Workload(t, "log").Epoch
+	time.Sleep(*windingTime) // no time limit may end the restore meanwhile
+	if w := l.Workload(t, "log"); w.Status.State == workload.Running {
+		t.Fatalf("it runs before its ring is wound: %+v", w.Recovery)
+	}
+	fixture.Sh(t, l.Beta.Host, "echo 0 >"+keepers+"/cgroup.freeze")
+	l.grows(t)
+	w := l.AwaitState(t, "log", workload.Running)
+	if w.Epoch != epoch || w.Recovery.FilesOnly {
+		t.Errorf("the first try, at epoch %s, has not brought it back: epoch %s, %+v", epoch, w.Epoch, w.Recovery)
+	}
+	ofFailover := keepersTime(t, l.Beta) - ofTrial
+	t.Logf("the trial has taken %s of a CPU, and the failover %s", ofTrial, ofFailover)
+	if ofTrial == 0 || ofTrial > ofFailover/2 {
+		t.Error("want a trial that does not wind the ring")
+	}
+}
+
+// keepers is the cgroup of the processes that wind rings.
+const keepers = "/sys/fs/cgroup/drover/_keepers"
+
+// keepersTime returns how much CPU time the keepers of a host have used.
+func keepersTime(t *testing.T, m *cluster.Member) time.Duration {
+	t.Helper()
+	used, err := time.ParseDuration(fixture.Sh(t, m.Host, "sed -n 's/usage_usec //p' "+keepers+"/cpu.stat") + "us")
+	fixture.Check(t, err)
+	return used
 }

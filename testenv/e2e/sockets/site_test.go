@@ -19,7 +19,8 @@ const address = "10.77.0.50"
 //go:embed testdata/server.py
 var server []byte
 
-const serverUnit = `printf '%s\n' '[Service]' Type=notify User=www-data AmbientCapabilities=CAP_NET_ADMIN ExecStart=/usr/local/bin/server.py >/etc/systemd/system/server.service
+const serverUnit = `printf '%s\n' '[Service]' Type=notify User=www-data 'AmbientCapabilities=CAP_NET_ADMIN CAP_SETUID' \
+	ExecStart=/usr/local/bin/server.py >/etc/systemd/system/server.service
 systemctl daemon-reload`
 
 // newSite returns a cluster with a client, whose host alpha runs the service "server".

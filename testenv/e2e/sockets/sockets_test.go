@@ -19,6 +19,7 @@ func TestAServersSocketsStayAsTheyWere(t *testing.T) {
 	s.keep(t, "udp", "group(SOCK_DGRAM, 7001)")
 	s.keep(t, "tcp", "group(SOCK_STREAM, 7001)")
 	s.keep(t, "unix", `unix_listener("server")`)
+	s.keep(t, "pair", "pair_of(7)")
 	s.expect(t, "listener.getsockopt(SOL_SOCKET, SO_PROTOCOL) == IPPROTO_MPTCP", "True")
 	check := func(s session, on *cluster.Member, when string) {
 		t.Helper()
@@ -28,6 +29,7 @@ func TestAServersSocketsStayAsTheyWere(t *testing.T) {
 		s.expect(t, "joins(7000)", "True")
 		s.expect(t, `chosen(kept["udp"]), chosen(kept["tcp"])`, "([3], [3])")
 		s.expect(t, `user_behind(kept["unix"])`, "(33, 33)")
+		s.expect(t, `peers(kept["pair"])`, "(b'x', [7, 7])")
 		hosttest.Eventually(t, "systemd has taken the service over, and hears it", func() bool {
 			s.expect(t, fmt.Sprintf("notify(%q) > 0", "STATUS="+when), "True")
 			return fixture.Sh(t, on.Host, "systemctl show -P StatusText server") == when
@@ -135,5 +137,20 @@ func TestRulesOnTheUserOfASocketNeedADecision(t *testing.T) {
 		fixture.Sh(t, c.Alpha.Host, rule.remove)
 	}
 	c.Do(t, "update", "server", "--accept", "firewall:users")
+	c.Move(t, "server", "beta")
+}
+
+func TestASocketThatAnotherProgramHasRenamedIsNotReplaced(t *testing.T) {
+	c := newSite(t)
+	s := dial(t, c)
+	s.keep(t, "door", "socket(AF_UNIX)")
+	s.expect(t, `kept["door"].bind("/run/lock/door"), kept["door"].listen()`, "(None, None)")
+	fixture.Sh(t, c.Beta.Host, `systemd-run --unit other python3 -c '
+import os, signal, socket
+s = socket.socket(socket.AF_UNIX)
+s.bind("/run/lock/new"), s.listen(), os.rename("/run/lock/new", "/run/lock/door"), signal.pause()'`)
+	fixture.AwaitSh(t, c.Beta.Host, "the other program listens", "test -S /run/lock/door")
+	c.Refuses(t, errs.Refused, []string{"another program here listens at /run/lock/door"}, "migrate", "server", "--to", "beta")
+	fixture.Sh(t, c.Beta.Host, "systemctl stop other") // its file stays
 	c.Move(t, "server", "beta")
 }

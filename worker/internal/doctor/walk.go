@@ -90,7 +90,7 @@ func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
 	kind, _, _ := strings.Cut(path, ":")
 	switch {
 	case descriptors.SuspectPathOnly(in.tree, p, link, path, info):
-	case descriptors.SuspectThreadFile(in.tree, p, link, path):
+	case descriptors.SuspectKernelFile(in.tree, p, link, path):
 	case kind == "socket":
 		in.sockets.NoteSocket(p, fd, path)
 	case kind == "pipe":

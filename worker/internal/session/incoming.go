@@ -156,6 +156,8 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		return receiving(func(r io.Reader) error { return in.takeForecast(carry.Connections, r) }), nil
 	case kindRings:
 		return receiving(func(r io.Reader) error { return in.takeForecast(carry.Rings, r) }), nil
+	case kindNewState:
+		return discard{}, nil
 	case kindShared:
 		var pieces []sharedmem.Piece
 		if err := json.Unmarshal(meta, &pieces); err != nil {

@@ -69,6 +69,11 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 	if err := s.openStream(ctx, name, track.FindShared(s.tree.Tree()).Pieces()); err != nil {
 		return err
 	}
+	if hasNewState(s.req.Inventory) { // before the pause
+		if err := s.out.announceNewState(); err != nil {
+			return err
+		}
+	}
 	// Without DirtyBits, a leader of protocol.Previous takes softdirty for CRIU's pre-dump, and aborts the move.
 	_, exact := track.AsExact(l.tracker)
 	s.update(func(st *rules.Session) { st.Progress.DirtyBits = exact })

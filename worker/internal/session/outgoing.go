@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"drover/engine/criu"
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
@@ -156,7 +157,13 @@ func (o *outgoing) changes(f func(io.Writer) error) error {
 }
 
 func (o *outgoing) imageFile(f *os.File) error {
-	return o.QueueFile(kindImage, []byte(filepath.Base(f.Name())), -1, f)
+	name := filepath.Base(f.Name())
+	if criu.IsLostOnPrevious(name) {
+		if err := o.announceNewState(); err != nil {
+			return err
+		}
+	}
+	return o.QueueFile(kindImage, []byte(name), -1, f)
 }
 
 // tell sends a status message.

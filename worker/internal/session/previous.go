@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"drover/internal/errs"
 	"drover/internal/protocol"
 	workerapi "drover/worker/api"
@@ -37,3 +39,16 @@ func checkTarget(host string, features uint8) error {
 func errTooOld(host string) error {
 	return errs.New(errs.Refused, "%s runs a release of drover before 0.4.0", host).WithNext("upgrade %s to 0.4.0 first", host)
 }
+
+// kindNewState is an empty file, by which a source says that the tree has state that a target of protocol.Previous would lose.
+// Such a target fails on a kind that it does not know, names it, and advises an upgrade. That works under any leader, and the
+// stream has no feature bit left.
+const kindNewState = "state that needs drover 0.5.0"
+
+// hasNewState reports whether the doctor has seen such state. The images of the dump have the last word.
+func hasNewState(inv workerapi.Inventory) bool {
+	return inv.HasRing() || slices.Contains(inv.Needs, workerapi.TaskState)
+}
+
+// announceNewState makes the stream fail if its target is of protocol.Previous.
+func (o *outgoing) announceNewState() error { return o.File(kindNewState, nil, 0, eof{}) }

@@ -17,11 +17,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/criu"
 	"drover/internal/crypto/keyring"
 	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/linux/owned"
-	"drover/internal/linux/taskstate"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -48,7 +48,7 @@ const (
 	linksFormat = 8
 	// localFormat is that of a workload that needs local files of its host, which such a host would not bring.
 	localFormat = 9
-	// stateFormat is that of a dump with images of package taskstate, which such a host would ignore.
+	// stateFormat is that of a dump with state that such a host would lose: see criu.IsLostOnPrevious.
 	stateFormat = 10
 )
 
@@ -167,7 +167,7 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 		if err != nil {
 			return "", 0, err
 		}
-		if e.Name() == taskstate.Image || e.Name() == taskstate.OwnersImage {
+		if criu.IsLostOnPrevious(e.Name()) {
 			m.Format = max(m.Format, stateFormat)
 		}
 		m.Files = append(m.Files, f)

@@ -85,7 +85,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 			return err
 		}
 	}
-	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Cgroup: r.Place.Cgroup}
+	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Cgroup: r.Place.Cgroup, Trial: x.From.names != nil}
 	if point != nil {
 		if err := point.open(ctx, req.Cgroup); err != nil {
 			return workerapi.Unrestorable(err)
@@ -113,7 +113,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := <-free; err != nil {
 		return err
 	}
-	if x.From.names != nil {
+	if req.Trial {
 		return cmp.Or(x.Set.Wait(ctx, tried), ErrTried)
 	}
 	if err := x.Set.MayRun(ctx); err != nil {

@@ -20,7 +20,8 @@ import (
 
 // A trial is a restore that is undone just before the tree's first instruction. Its cost does not grow with the workload's
 // data: it needs only the files that the restore opens, not the content of the large ones, and none of the memory that a
-// filler would bring afterwards. Whether all of those are intact is for the store's verification to say.
+// filler would bring afterwards. It does not wind an io_uring.
+// Whether all of those are intact is for the store's verification to say.
 
 // ErrTried is how the restore of a trial ends if the tree, and those of its set, could have run.
 var ErrTried = errors.New("the trial has passed")

@@ -50,6 +50,7 @@ kinds = {
     "sealed": lambda: do("syscall", 462, do("mmap", 0, 4096, 0, 0x22, -1), 4096),
     "denied": denied,
     "stat": lambda: os.open("/proc/thread-self/stat", os.O_RDONLY),
+    "opener": lambda: (os.open("/proc/self/pagemap", os.O_RDONLY), os.setuid(33)),
 }
 
 

@@ -74,6 +74,17 @@ def user_behind(listener):
         listener.accept()[0].close()
         return struct.unpack("3i", client.getsockopt(SOL_SOCKET, SO_PEERCRED, 12))[1:]
 
+def pair_of(user):
+    own = os.geteuid()
+    os.seteuid(user)
+    ends = socketpair()
+    os.seteuid(own)
+    return ends
+
+def peers(ends):
+    ends[0].send(b"x")
+    return ends[1].recv(1), [struct.unpack("3i", s.getsockopt(SOL_SOCKET, SO_PEERCRED, 12))[1] for s in ends]
+
 def bound(kind, address, port):
     s = with_option(AF_INET, kind, SOL_SOCKET, SO_REUSEADDR, 1)
     s.bind((address, port))

@@ -32,6 +32,7 @@ var (
 		Fix:    "try again when it has closed that pipe, or move it with --mode cold",
 	}
 	ThreadFile = &base.Blocker{Check: "descriptors", Detail: taskstate.ThreadFile.Detail, Fix: taskstate.ThreadFile.Fix}
+	RootsFile  = &base.Blocker{Check: "descriptors", Detail: taskstate.RootsFile.Detail, Fix: taskstate.RootsFile.Fix}
 	PathOnly   = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has an O_PATH descriptor that CRIU cannot restore, of ",
@@ -58,12 +59,19 @@ func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) 
 	return true
 }
 
-// SuspectThreadFile adds a suspect, and returns true, for a descriptor of a file in a thread's directory of /proc.
-func SuspectThreadFile(tree *base.Tree, p *base.Process, link, path string) bool {
-	if !taskstate.IsThreadFile(p.Pid, path) {
+// SuspectKernelFile adds a suspect, and returns true, for a descriptor of a file in a thread's directory of /proc, and of one that
+// would give the process root's rights.
+func SuspectKernelFile(tree *base.Tree, p *base.Process, link, path string) bool {
+	var blocker *base.Blocker
+	switch {
+	case taskstate.IsThreadFile(p.Pid, path):
+		blocker = ThreadFile
+	case taskstate.GainsAsRoots(p.Pid, link, path):
+		blocker = RootsFile
+	default:
 		return false
 	}
-	tree.Suspects.Add(ThreadFile, p.Owns(path), func() bool {
+	tree.Suspects.Add(blocker, p.Owns(path), func() bool {
 		now, _ := os.Readlink(link)
 		return now == path
 	})

@@ -31,7 +31,7 @@ type Source struct {
 	Undumpable  []base.Owner            // sockets that CRIU cannot dump; What is the family or protocol, such as "SCTP"
 	LogSockets  []engine.Outlet         // connections to the journal, which a restore makes again on the target
 
-	// HasExtras says that a socket has a layer or a steered group, which a dump of protocol.Previous would not handle.
+	// HasExtras says that a socket has a layer, which a dump of protocol.Previous would not handle.
 	HasExtras bool
 
 	tree  *base.Tree
@@ -134,7 +134,10 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 	if extras.Guard != "" {
 		src.noteGuard(s.Owner, extras.Guard)
 	}
-	src.HasExtras = src.HasExtras || extras.Steering != nil || protocol == unix.IPPROTO_MPTCP
+	if extras.Steering != nil && !slices.Contains(src.tree.Inv.Needs, workerapi.TaskState) {
+		src.tree.Inv.Needs = append(src.tree.Inv.Needs, workerapi.TaskState)
+	}
+	src.HasExtras = src.HasExtras || protocol == unix.IPPROTO_MPTCP
 	if protocol == unix.IPPROTO_MPTCP { // its listener is restored as plain TCP
 		protocol = unix.IPPROTO_TCP
 	}
