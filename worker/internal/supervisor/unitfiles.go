@@ -103,13 +103,12 @@ func (s Service) InstallOwnFiles(ctx context.Context, files []container.UnitFile
 		return nil, err
 	}
 	for _, f := range files {
-		own := isUnitFile(s.Name, f.Path)
-		if filepath.Clean(f.Path) != f.Path || f.Mode != f.Mode.Perm() || !own && !isVariablesFile(f.Path) {
-			return written, errs.New(errs.Invalid, "%q is not a file of %s", f.Path, s.Name)
+		path, err := s.placeOf(f)
+		if err != nil {
+			return written, err
 		}
-		path := strings.Replace(f.Path, "/run/systemd/transient/", "/run/systemd/system/", 1) // systemd clears the transient directory
 		named := slices.ContainsFunc(u.dropIns, func(has string) bool { return filepath.Base(has) == filepath.Base(path) })
-		if exists(path) || u.known && (!own || filepath.Ext(path) != ".conf" || named) {
+		if exists(path) || u.known && (!s.hasDropInAt(path) || named) {
 			continue
 		}
 		if err := writeWhole(path, string(f.Content), f.Mode); err != nil {
@@ -121,6 +120,34 @@ func (s Service) InstallOwnFiles(ctx context.Context, files []container.UnitFile
 		return nil, nil
 	}
 	return written, c.ReloadContext(ctx)
+}
+
+// placeOf returns where one of a service's own files is installed.
+func (s Service) placeOf(f container.UnitFile) (string, error) {
+	if filepath.Clean(f.Path) != f.Path || f.Mode != f.Mode.Perm() || !isUnitFile(s.Name, f.Path) && !isVariablesFile(f.Path) {
+		return "", errs.New(errs.Invalid, "%q is not a file of %s", f.Path, s.Name)
+	}
+	return strings.Replace(f.Path, "/run/systemd/transient/", "/run/systemd/system/", 1), nil // systemd clears the transient directory
+}
+
+func (s Service) hasDropInAt(path string) bool {
+	return isUnitFile(s.Name, path) && filepath.Ext(path) == ".conf"
+}
+
+// WriteOwnFilesInto is InstallOwnFiles for a scratch view of this host. A start in there reports what could not be written.
+func (s Service) WriteOwnFilesInto(view string, files []container.UnitFile) {
+	root, err := os.OpenRoot(view)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	has := func(path string) bool { _, err := root.Lstat(path[1:]); return err == nil }
+	isKnown := has(filepath.Join(units, s.Name)) || has("/usr/lib/systemd/system/"+s.Name)
+	for _, f := range files {
+		if path, err := s.placeOf(f); err == nil && !has(path) && (!isKnown || s.hasDropInAt(path)) {
+			_ = errors.Join(root.MkdirAll(filepath.Dir(path[1:]), 0o755), root.WriteFile(path[1:], f.Content, f.Mode))
+		}
+	}
 }
 
 // RemoveOwnFiles undoes InstallOwnFiles.

@@ -101,7 +101,8 @@ func (h *Host) addMember(ctx context.Context, re *rehearsal, index int, member w
 	maps.Copy(re.layout.Volumes, copies)
 	re.layout.Links = append(re.layout.Links, links.Lacking(m.Links, m.Spec)...)
 	accounts := attached.SavedAccounts(m.Attached)
-	re.writes = append(re.writes, func(view string) { accounts.WriteInto(view) }, writeLocal, attached.StartFiles(m.Attached).WriteInto)
+	writeUnit := func(view string) { supervisor.Systemd(m.Unit).WriteOwnFilesInto(view, m.Setup.UnitFiles) }
+	re.writes = append(re.writes, func(view string) { accounts.WriteInto(view) }, writeLocal, attached.StartFiles(m.Attached).WriteInto, writeUnit)
 	re.units = append(re.units, drill.Unit{Name: m.Unit, Address: m.Spec.Address, Ports: ports, Within: member.Within})
 	re.of = append(re.of, index)
 	return none, err
