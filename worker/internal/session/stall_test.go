@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/internal/linux/image"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -33,7 +34,7 @@ func TestARoundThatHoldsUpAGrantedFreezeIsLoggedWithItsStack(t *testing.T) {
 		if err := p.source.CutOver(t.Context(), id, at); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(15 * time.Second)
+		wait.For(15 * time.Second)
 		close(ends)
 		p.await(p.source, workerapi.StepStaged)
 		for _, words := range []string{"a round has not ended since the freeze was granted", "sessiontest.(*tracker).Round"} {
