@@ -13,6 +13,7 @@ const MostFound = 32
 
 // parents lists the directories in which programs have their own subdirectories, inner ones first.
 var parents = []string{
+	"/var/lib/private", "/var/log/private", "/var/cache/private", // where systemd keeps those of a DynamicUser=
 	"/run/lock", "/run", "/var/lib", "/var/log", "/var/cache", "/var/spool", "/var/www", "/srv", "/opt",
 }
 
