@@ -74,7 +74,7 @@ func (c *Controller) reconcileLocked(ctx context.Context, s *state) error {
 		return nil
 	}
 	if !mayRunJobs(s, r, c.boot) {
-		return c.switchOffLocked(ctx, s, r.State == records.Gone)
+		return c.switchOffLocked(ctx, s, r)
 	}
 	if s.Protected = s.Protected && r.Listed(); s.Protected && r.State == workload.Running && time.Now().After(s.nextSurvey) {
 		if _, err := c.refreshLocked(ctx, s, r); err != nil {
@@ -118,11 +118,14 @@ func (c *Controller) addEditedLocked(s *state) {
 	}
 }
 
-// switchOffLocked closes the gate of s's jobs, and puts it back where it was removed.
-func (c *Controller) switchOffLocked(ctx context.Context, s *state, hasLeft bool) error {
+// switchOffLocked closes the gate of s's jobs, and puts it back where it was removed. The units that start the workload
+// itself have no gate, and are retired once it belongs to another host.
+func (c *Controller) switchOffLocked(ctx context.Context, s *state, r records.Record) error {
 	if len(s.Jobs) == 0 {
 		return nil
 	}
+	hasLeft := r.State == records.Gone
+	isElsewhere := hasLeft || r.Stopping == records.Relinquished
 	gate := jobs.Gate(s.name)
 	for i := range s.Jobs {
 		if s.unitsStopped, s.Jobs[i].Off = s.unitsStopped && s.Jobs[i].Off, true; hasLeft {
@@ -136,11 +139,11 @@ func (c *Controller) switchOffLocked(ctx context.Context, s *state, hasLeft bool
 		if wasRemoved || !s.unitsStopped {
 			failed = errors.Join(failed, s.Jobs[i].StopUnit(ctx))
 		}
-		if j.StartsWorkload && hasLeft && !s.unitsRetired {
+		if j.StartsWorkload && isElsewhere && !s.unitsRetired {
 			failed = errors.Join(failed, jobs.Retire(ctx, j))
 		}
 	}
-	s.unitsStopped, s.unitsRetired = failed == nil, failed == nil && hasLeft
+	s.unitsStopped, s.unitsRetired = failed == nil, failed == nil && isElsewhere
 	return errors.Join(err, failed)
 }
 

@@ -110,7 +110,7 @@ func (c *Controller) PauseJobs(ctx context.Context, name string, id migration.ID
 				}
 			}
 			s.PausedBy = id
-			return c.switchOffLocked(ctx, s, false)
+			return c.switchOffLocked(ctx, s, c.here.Store.Get(s.name))
 		})
 		if err != nil {
 			return errs.Wrap(err, "switch off the jobs of service %s", name)
