@@ -302,7 +302,7 @@ func noPoints(w record.Workload, unheard []string) error {
 			w.Name, strings.Join(unheard, ", ")).WithNext(fleet.SeeWorker)
 	}
 	return errs.New(errs.NotFound, "no host keeps a restore point of %s", w.Name).
-		WithNext("drover explain %s says what else can be done", w.Name)
+		WithNext("only %s has its data: drover explain %s says what is known of it there", w.Owner, w.Name)
 }
 
 // ofOneInstant drops the points that should share their instant with other workloads but are not known to; see

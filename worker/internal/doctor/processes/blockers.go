@@ -1,7 +1,10 @@
 package processes
 
 import (
+	"os"
 	"strconv"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/proc"
 	"drover/worker/internal/doctor/base"
@@ -34,6 +37,12 @@ var (
 		Check:  "processes",
 		Detail: "runs its program from a memfd, which CRIU cannot restore",
 		Fix:    "start that program from a file, or move it with --mode cold",
+	}
+	// CRIU's code in the first process reads its cgroup there.
+	WithoutProc = &base.Blocker{
+		Check:  "processes",
+		Detail: "has no /proc in its root, without which CRIU cannot dump the first process of a service",
+		Fix:    "let it run without its chroot, or mount /proc in there, or move it with --mode cold",
 	}
 	OtherClock = &base.Blocker{
 		Check:  "namespaces",
@@ -69,6 +78,13 @@ func SuspectProcess(tree *base.Tree, p *base.Process) {
 	}
 	if proc.RunsMemfd(p.Pid) {
 		tree.Suspects.Add(FromMemory, p.Owns(""), func() bool { return proc.RunsMemfd(p.Pid) })
+	}
+	lacksProc := func() bool {
+		_, err := os.Lstat(proc.Path(p.Pid, "root/proc/self"))
+		return err != nil && proc.Namespace(p.Pid, "mnt") != ""
+	}
+	if p.Pid == tree.Procs[0].Pid && p.Caps&(1<<unix.CAP_SYS_ADMIN) == 0 && lacksProc() { // else CRIU mounts one
+		tree.Suspects.Add(WithoutProc, p.Owns(""), lacksProc)
 	}
 	if hasOtherClock(p.Pid) {
 		tree.Suspects.Add(OtherClock, p.Owns(""), func() bool { return hasOtherClock(p.Pid) })
