@@ -28,6 +28,7 @@
 //   - network: connections through the tunnel and a published port survive moves in a cluster network.
 //   - local: the watch reports changes and uses of local files, and those go there and back with a service.
 //   - sockets: a connection with kernel TLS is refused or reset, and a multipath listener moves.
+//   - rings: an idle io_uring goes on counting after moves and a restore point.
 //   - failover: after a power cut a redis answers at its address on another host, from its newest point.
 //   - unit: Debian's hardened unit of redis keeps its confinement and its limits.
 //   - docker: a container keeps its AppArmor profile and its limits.

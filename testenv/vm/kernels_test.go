@@ -44,6 +44,7 @@ var parts = []part{
 	{name: "docker", run: aContainerKeepsItsProfileAndItsLimits, systemd: true, with: []string{"docker", "apparmor"}},
 	{name: "local", run: localFilesComeAlong, before: theWatchReports},
 	{name: "sockets", run: kernelTLSNeverGoesOnInPlainText},
+	{name: "rings", run: anIdleRingMoves, programs: []string{"./testenv/victims/ledger"}},
 	{name: "failover", run: aWorkloadFailsOver},
 }
 
