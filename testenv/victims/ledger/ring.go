@@ -47,7 +47,7 @@ func (r *ring) ask() error {
 	binary.NativeEndian.PutUint32(r.queues[r.params[submissionTail]:], r.handled)
 	taken, _, errno := unix.Syscall6(unix.SYS_IO_URING_ENTER, r.fd, 1, 0, 0, 0, 0)
 	if at := binary.NativeEndian.Uint32(r.queues[r.params[completionTail]:]); taken != 1 || at != r.handled {
-		return fmt.Errorf("the io_uring has taken %d (error %d), and is at %d instead of %d", int(taken), errno, at, r.handled)
+		return fmt.Errorf("the io_uring has taken %d (error %d), and is at %d instead of %d", int(taken), int(errno), at, r.handled)
 	}
 	binary.NativeEndian.PutUint32(r.queues[r.params[completionHead]:], r.handled)
 	return nil
