@@ -19,6 +19,8 @@ type DrillRequest struct {
 	Key    keyring.Secret `json:"key,omitempty"` // decrypts the point; see Protection
 	// Trial asks only for a trial of the host's newest point. Dir, Probes and Within do not count then.
 	Trial bool `json:"trial,omitempty"`
+	// ThenRehearsed says that a rehearsal on the same point follows a drill that passes.
+	ThenRehearsed bool `json:"then_rehearsed,omitempty"`
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.

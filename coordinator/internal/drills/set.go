@@ -159,6 +159,7 @@ func (d *drill) requestsFor(ctx context.Context, set []member, host string) (all
 			return nil, err
 		}
 		req := workerapi.DrillRequest{Dir: point.Dir, Probes: m.probing.Probes, Within: m.probing.Within, Key: now.PointsKey}
+		req.ThenRehearsed = d.whyUnrehearsed(m.Workload) == ""
 		all = append(all, workerapi.MemberDrill{Name: m.Name, DrillRequest: req})
 	}
 	return all, nil

@@ -154,7 +154,8 @@ func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillReque
 			return a.workloads.Drill(ctx, name, req)
 		})
 	}
-	release, err := a.kept.With(req.Dir, req.Key, func(at string) error {
+	listed := req.Dir
+	release, err := a.kept.With(listed, req.Key, func(at string) error {
 		req.Dir = at
 		if key, err := points.KeyFor(at, req.Key); err == nil { // else the restore says what is wrong
 			return points.Check(ctx, at, key)
@@ -167,8 +168,12 @@ func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillReque
 	if err != nil {
 		return workerapi.DrillReport{}, err
 	}
-	defer release()
 	report, err := a.workloads.Drill(ctx, name, req)
+	if req.ThenRehearsed && err == nil && report.Error == "" {
+		a.kept.HandOver(listed, req.Dir, release)
+	} else {
+		release()
+	}
 	report.Host = a.cfg.Name
 	return report, err
 }

@@ -36,6 +36,8 @@ type history struct {
 	fed   bool // a point has arrived since the store was opened
 	notes historyNotes
 	pins  map[string]int // how many users keep an older point from being removed, by its directory
+
+	handedOver handedOver
 }
 
 // historyNotes is the content of historyFile.

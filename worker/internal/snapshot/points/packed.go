@@ -224,6 +224,9 @@ func (h *history) prune(ctx context.Context, how repository.Pruning) {
 
 // open implements Store.Use for an older point. It unpacks a packed one into a temporary directory.
 func (h *history) open(dir string, secret keyring.Secret) (at string, release func(), err error) {
+	if p, waits := h.takeOver(dir); waits {
+		return p.at, p.release, nil
+	}
 	done, err := h.pin(dir)
 	if _, packed := packedIn(dir); err != nil || !packed {
 		return dir, done, err

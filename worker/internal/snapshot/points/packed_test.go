@@ -54,6 +54,27 @@ func TestPackedPointsComeBackWithoutTheirDirectories(t *testing.T) {
 	}
 }
 
+func TestAPackedPointThatIsHandedOverIsUnpackedOnce(t *testing.T) {
+	b := newBed(t, "beta")
+	said := b.history()
+	s := b.store("beta")
+	for _, p := range s.Points("db") {
+		first, release, err := s.Use(p.Dir, b.key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.HandOver(p.Dir, first, release)
+		second, release, err := s.Use(p.Dir, b.key)
+		if _, packed := packedIn(p.Dir); err != nil || packed && second != first {
+			t.Fatalf("%s is in %s, and then in %s: %v", p.Dir, first, second, err)
+		}
+		release()
+	}
+	if packed := b.hasAll("beta", said); packed < 3 {
+		t.Errorf("%d points are packed", packed)
+	}
+}
+
 func TestPackedPointsMovePacked(t *testing.T) {
 	b := newBed(t, "beta", "gamma", "delta")
 	said := b.history()
