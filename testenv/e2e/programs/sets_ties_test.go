@@ -273,10 +273,12 @@ func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 	// The members are recovered on one host, although their points are on two.
 	front.does(`held["socket"].close()`)
 	back.does(`held["socket"].close()`)
-	for name, host := range map[string]string{"front": "alpha", "back": "gamma"} {
-		s.Do(t, "protect", name, "--alone", "--every", "1h", "--to", host)
-		newestPoint(t, s, name)
+	s.Do(t, "protect", "front", "--alone", "--every", "1h", "--to", "alpha")
+	if a := s.Ask(t, "protect", "back", "--alone", "--every", "1h", "--to", "gamma"); !strings.Contains(a.Complaint, "its address is not on this host") {
+		t.Errorf("gamma has no point of front, and restores back without its address: %s", a)
 	}
+	newestPoint(t, s, "front")
+	newestPoint(t, s, "back")
 	powerOff(t, s.Beta)
 	s.AwaitSilent(t, "beta")
 	s.Do(t, "recover", "--host", "beta", "--off", "beta", "--reason", "a test")
