@@ -35,7 +35,7 @@ func InspectTarget(inv workerapi.Inventory, here []workload.Status) Target {
 // CheckPaths refuses a target on which another program listens at one of the tree's socket paths.
 func (dst *Target) CheckPaths(f *base.Findings) {
 	for _, s := range dst.TakenPaths {
-		f.Refuse("sockets", "end that program, or give the service another path; a service of `drover run` gets directories of its own with `--run own`, or a volume",
+		f.Refuse("sockets", "end that program, or give the service another path; a service that drover has started gets directories of its own with `--run own`, or a volume",
 			"another program here listens at %s, as the service does", s)
 	}
 }
