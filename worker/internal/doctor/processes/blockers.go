@@ -83,7 +83,8 @@ func SuspectProcess(tree *base.Tree, p *base.Process) {
 		_, err := os.Lstat(proc.Path(p.Pid, "root/proc/self"))
 		return err != nil && proc.Namespace(p.Pid, "mnt") != ""
 	}
-	if p.Pid == tree.Procs[0].Pid && p.Caps&(1<<unix.CAP_SYS_ADMIN) == 0 && lacksProc() { // else CRIU mounts one
+	isFirst := len(tree.Procs) > 0 && p.Pid == tree.Procs[0].Pid
+	if isFirst && p.Caps&(1<<unix.CAP_SYS_ADMIN) == 0 && lacksProc() { // else CRIU mounts one
 		tree.Suspects.Add(WithoutProc, p.Owns(""), lacksProc)
 	}
 	if hasOtherClock(p.Pid) {
