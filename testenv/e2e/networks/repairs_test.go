@@ -134,16 +134,16 @@ func (s *site) whileMoving(f func(removal)) {
 	s.holds(alpha, "the fence has gone", "! nft list tables | grep -q "+movingFence)
 
 	// On alpha it serves at once, but lacks its second port until the file is there.
-	script := "printf '#!/bin/sh\\n" + traffic + " -listen :7006 &\\nuntil [ -e /usr/local/ready ]; do sleep 0.2; done\\nexec " + traffic + " -listen :7007\\n' > /usr/local/bin/slow; chmod +x /usr/local/bin/slow"
+	script := "printf '#!/bin/sh\\n" + traffic + " -listen :7006 &\\nuntil [ -e /run/ready ]; do sleep 0.2; done\\nexec " + traffic + " -listen :7007\\n' > /usr/local/bin/slow; chmod +x /usr/local/bin/slow"
 	fixture.Sh(s.t, alpha, script)
-	fixture.Sh(s.t, beta, script+"; touch /usr/local/ready")
+	fixture.Sh(s.t, beta, script+"; touch /run/ready")
 	s.drover("run slow --host beta -- /usr/local/bin/slow")
 	s.reach(s.Client, s.door("beta", 7006))
 	s.reach(s.Client, s.door("beta", 7007))
 	s.drover("migrate slow --to alpha --mode cold --freeze-deadline 10m --leave-clients --detach")
 	s.holds(alpha, "the program starts", "ss -ltn | grep -q :7006")
 	f(removal{"the barrier of a cold move", "nft flush ruleset", "drops inet drover-starting-slow in"})
-	fixture.Sh(s.t, alpha, "touch /usr/local/ready")
+	fixture.Sh(s.t, alpha, "touch /run/ready")
 	s.reach(s.Client, s.door("alpha", 7006))
 }
 
