@@ -21,6 +21,9 @@ type DrillRequest struct {
 	Trial bool `json:"trial,omitempty"`
 	// ThenRehearsed says that a rehearsal on the same point follows a drill that passes.
 	ThenRehearsed bool `json:"then_rehearsed,omitempty"`
+	// Held are the addresses that a host holds for members of the set that are not in this drill. The copy may listen at them.
+	// They count only in a SetDrill.
+	Held []netip.Addr `json:"held,omitempty"`
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/protocol"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
@@ -134,7 +136,7 @@ func (d *drill) restore(ctx context.Context, set []member, host string) ([]worke
 		if err != nil {
 			return nil, err
 		}
-		reports, err := drillOn(ctx, worker, members)
+		reports, err := d.drillOn(ctx, worker, members)
 		if err == nil && len(reports) != len(set) {
 			return nil, errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(reports), len(set))
 		}
@@ -165,11 +167,30 @@ func (d *drill) requestsFor(ctx context.Context, set []member, host string) (all
 	return all, nil
 }
 
-// drillOn makes the call that drills members. A lone copy has no others to reach, so it needs no joint restore.
-func drillOn(ctx context.Context, worker workerapi.Calls, members []workerapi.MemberDrill) ([]workerapi.DrillReport, error) {
-	if len(members) > 1 {
-		return worker.DrillSet(ctx, workerapi.SetDrill{Members: members})
+// drillOn makes the call that drills members. A lone copy that needs nothing of others needs no joint restore.
+func (ds *Drills) drillOn(ctx context.Context, worker workerapi.Calls, members []workerapi.MemberDrill) ([]workerapi.DrillReport, error) {
+	held := ds.heldForAbsent(members)
+	if len(members) == 1 && len(held) == 0 {
+		report, err := worker.Drill(ctx, members[0].Name, members[0].DrillRequest)
+		return []workerapi.DrillReport{report}, err
 	}
-	report, err := worker.Drill(ctx, members[0].Name, members[0].DrillRequest)
-	return []workerapi.DrillReport{report}, err
+	for i := range members {
+		members[i].Held = held
+	}
+	return worker.DrillSet(ctx, workerapi.SetDrill{Members: members})
+}
+
+// heldForAbsent returns DrillRequest.Held for the drill of some members of a set. A recovery brings those addresses along.
+func (ds *Drills) heldForAbsent(members []workerapi.MemberDrill) (held []netip.Addr) {
+	w, err := ds.node.Workload(members[0].Name)
+	if err != nil || ds.node.Level() <= protocol.Previous {
+		return nil
+	}
+	for _, other := range ds.withSets([]record.Workload{w}) {
+		isDrilled := slices.ContainsFunc(members, func(m workerapi.MemberDrill) bool { return m.Name == other.Name })
+		if prefix, err := netip.ParsePrefix(other.Spec.Address); err == nil && !isDrilled && !other.Spec.HasOwnNetwork() {
+			held = append(held, prefix.Addr())
+		}
+	}
+	return held
 }

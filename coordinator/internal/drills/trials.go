@@ -210,7 +210,7 @@ func (ds *Drills) orderTrial(ctx context.Context, host string, set []record.Work
 		})
 		cancel()
 	})
-	return drillOn(ctx, worker, members)
+	return ds.drillOn(ctx, worker, members)
 }
 
 // hasChanged reports whether the trial of a workload on a host has become pointless, or is in the way.

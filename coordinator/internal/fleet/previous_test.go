@@ -19,6 +19,6 @@ func TestEachFieldThatAHostOfThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		return v
 	}, "Spec.accepted", "Inventory.links_to_volumes", "OpenRequest.restarting", "Needs.versions", "PrepareOrder.hosts", "PrepareOrder.unattended",
 		"DrillRequest.trial", "MemberDrill.trial", // only a host that has asked for a trial gets this
-		"DrillRequest.then_rehearsed", "MemberDrill.then_rehearsed", // only once all hosts are upgraded
+		"DrillRequest.then_rehearsed", "MemberDrill.then_rehearsed", "DrillRequest.held", "MemberDrill.held", // only once all hosts are upgraded
 	)
 }

@@ -274,9 +274,7 @@ func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 	front.does(`held["socket"].close()`)
 	back.does(`held["socket"].close()`)
 	s.Do(t, "protect", "front", "--alone", "--every", "1h", "--to", "alpha")
-	if a := s.Ask(t, "protect", "back", "--alone", "--every", "1h", "--to", "gamma"); !strings.Contains(a.Complaint, "its address is not on this host") {
-		t.Errorf("gamma has no point of front, and restores back without its address: %s", a)
-	}
+	s.Do(t, "protect", "back", "--alone", "--every", "1h", "--to", "gamma") // its trial there has front's address without front
 	newestPoint(t, s, "front")
 	newestPoint(t, s, "back")
 	powerOff(t, s.Beta)

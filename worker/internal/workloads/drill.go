@@ -97,7 +97,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if isolated = m.Spec; err != nil || set == nil {
 			return err
 		}
-		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"))
+		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"), req.Held)
 	})
 	outdated := set != nil && errors.Is(failed, joint.ErrOtherInstant) // a newer point has just arrived
 	if set.End(failed); outdated || own.here.DrillPidTaken.Load() {

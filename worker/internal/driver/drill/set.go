@@ -38,8 +38,8 @@ type member struct {
 }
 
 // Join changes spec, the isolated form of was, for a copy that is drilled with its set. ownNetwork says that the original
-// has a network namespace. dir is where this copy's drill keeps volumes.
-func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workload.Spec, ownNetwork bool, dir string) error {
+// has a network namespace. dir is where this copy's drill keeps volumes. held is DrillRequest.Held.
+func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workload.Spec, ownNetwork bool, dir string, held []netip.Addr) error {
 	set := joint.From(ctx)
 	if !ownNetwork {
 		spec.Address, spec.Gateway, spec.Network, spec.Publish = "", "", "", nil
@@ -96,10 +96,12 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		} else {
 			err = network.Alias(*shared, me.netns)
 		}
-		if err != nil || !me.address.IsValid() {
-			return err
+		for _, addr := range append([]netip.Addr{me.address}, held...) {
+			if err == nil && addr.IsValid() {
+				err = network.AddLocal(me.netns, addr)
+			}
 		}
-		return network.AddLocal(me.netns, me.address)
+		return err
 	}
 	return nil
 }
