@@ -116,8 +116,12 @@ func whyRestarted(w record.Workload, now time.Time) []reason.Reason {
 	if !w.Last.Failed() || !w.Last.Restarting || now.Sub(w.Last.At) > crashShownFor {
 		return nil
 	}
+	host := w.Owner
+	if w.Last.At.Before(w.Since) { // it may have moved since
+		host = "the host that it ran on then"
+	}
 	why := reason.New(reason.WorkloadRestarted, "%s %s, and was started again", w.Name, w.Last).
-		WithCommand("%s; this warning ends five minutes after the last crash", w.Spec.WhereOutputIs(w.Owner))
+		WithCommand("%s; this warning ends five minutes after the last crash", w.Spec.WhereOutputIs(host))
 	why.Since = w.Last.At
 	return []reason.Reason{why}
 }
