@@ -151,7 +151,10 @@ func (c contract) removes(r records.Record) {
 	if r.Pid != 0 && !resources.GonePid(r.Pid) || files.Exists(string(c.h.KeeperDir(r.Spec.Name))) || files.Exists(c.h.Store.Output(r.Spec.Name)) {
 		c.Error("its tree, its keeper or its output is left")
 	}
-	if slices.ContainsFunc(r.Spec.Carried(), func(dir string) bool { return !files.Exists(dir) }) {
-		c.Error("the directory that the host had is gone")
+	for _, dir := range r.Spec.Carried() {
+		_, isKept := resources.OutdatedOn(c.h).Latest(dir)
+		if !isKept && !files.Exists(dir) {
+			c.Errorf("the directory %s that the host had is gone", dir)
+		}
 	}
 }
