@@ -1,28 +1,22 @@
 package criu
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
-	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/lazy"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
-	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
-	"drover/internal/linux/taskstate"
 	"drover/internal/model/migration"
 )
 
@@ -100,109 +94,6 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	return h, nil
 }
 
-// kernelNotes is CRIU's cache of detected kernel features (criu/kerndat.c).
-const kernelNotes = "/run/criu.kdat"
-
-// noteKernel makes CRIU detect the kernel's features, unless it has cached them since boot. The detection uses TCP over
-// loopback, so it would hang in a locked network namespace.
-func (e *Engine) noteKernel(ctx context.Context) {
-	if _, err := os.Stat(kernelNotes); err == nil {
-		return
-	}
-	if _, err := e.Probe(ctx); err != nil { // the restore reports the cause
-		e.log.Warn("CRIU could not find out what the kernel can do", "error", err)
-	}
-}
-
-// mayRestore checks the request before anything is created, and thaws its cgroup.
-func mayRestore(req engine.RestoreRequest) error {
-	if req.Cgroup == "" {
-		return errs.New(errs.Invalid, "a restore needs a cgroup of its own, so that a half-restored copy can be swept")
-	}
-	if there := proc.InCgroup(req.Cgroup); len(there) > 0 && req.Inherit[engine.Launcher] == nil {
-		return errs.New(errs.Conflict, "restore into %s: pid %d is in it: %w", req.Cgroup, there[0], engine.ErrConflict).WithNext("give the restore an empty cgroup")
-	}
-	err := setFrozen(req.Cgroup, false) // otherwise CRIU would freeze as soon as it is moved there
-	return errs.WrapAs(errs.Failed, err, "restore into %s", req.Cgroup)
-}
-
-// startRestore starts CRIU and moves it into the tree's cgroup, so that its children are created there. The move costs
-// a kernel grace period, 10 ms or more. CLONE_INTO_CGROUP would avoid that, but Linux 6.18 kills a process created that
-// way in a cgroup that has ever been killed (kill_seq).
-func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.InheritFd, err error) {
-	logSockets, err := connectLogSockets(req.Options.Outlets)
-	if err != nil {
-		return nil, nil, errs.Wrap(err, "restore")
-	}
-	defer closeFiles(logSockets)
-	blank, err := osfile.InMemory(image.BlankKey)
-	if err != nil {
-		return nil, nil, errs.New(errs.Failed, "restore: %w", err)
-	}
-	defer func() {
-		if err != nil {
-			blank.Close()
-		}
-	}()
-	pidfd, err := unix.PidfdOpen(os.Getpid(), 0)
-	if err != nil {
-		return nil, nil, errs.New(errs.Failed, "restore: %w", err)
-	}
-	given := maps.Clone(logSockets)
-	given[ownPidfd] = os.NewFile(uintptr(pidfd), ownPidfd)
-	defer given[ownPidfd].Close()
-	given[image.BlankKey], given[image.PlaceholderKey], given[image.RingKey] = blank, blank, blank
-	maps.Copy(given, req.Inherit)
-	delete(given, engine.Launcher)
-	delete(given, engine.Seat)
-	delete(given, engine.Init)
-	delete(given, engine.IPC)
-	delete(given, carry.ForecastsKey)
-	var files []*os.File
-	var inherit []*rpc.InheritFd
-	for _, key := range slices.Sorted(maps.Keys(given)) {
-		inherit = append(inherit, &rpc.InheritFd{Key: new(key), Fd: new(int32(firstFD + len(files)))})
-		files = append(files, given[key])
-	}
-	r := &restore{engine: e, cgroup: req.Cgroup, blank: blank, confiner: confiner{engine: e}}
-	prepare := []func() error{taskstate.OwnKeyring}
-	if init := req.Inherit[engine.Init]; init != nil {
-		prepare = append(prepare, enterPids(pidOf(init)))
-	}
-	if req.Options.OwnIPC {
-		prepare = append(prepare, leaveIPC)
-	}
-	if ns := inherited(req.Inherit); ns != nil {
-		prepare = append(prepare, enter(ns))
-		if r.network, err = osfile.Duplicate(ns); err != nil {
-			return nil, nil, errs.New(errs.Failed, "restore: keep the network namespace open: %w", err)
-		}
-	}
-	rest := forked{lives: true}
-	if socket := req.Inherit[engine.Launcher]; socket != nil {
-		if rest.by, err = newLauncher(socket, req.Cgroup); err != nil {
-			r.leaveNetwork()
-			return nil, nil, errs.New(errs.Failed, "restore: %w", err)
-		}
-	}
-	if r.s, err = startFrom(prepare, rest, e.path, req.Images, files...); err != nil {
-		r.leaveNetwork()
-		return nil, nil, e.startFailed(err)
-	}
-	r.s.beside = append(r.s.beside, &r.confiner, blank)
-	if r.network != nil {
-		if err := lockNetwork(osfile.Path(r.network)); err != nil {
-			r.giveUp()
-			return nil, nil, errs.New(errs.Failed, "restore: %w", err)
-		}
-	}
-	if err := moveInto(req.Cgroup, r.s.cmd.Process.Pid); err != nil {
-		r.giveUp()
-		return nil, nil, errs.New(errs.Failed, "restore into %s: %w", req.Cgroup, err)
-	}
-	return r, inherit, nil
-}
-
 // restore is the state of one restore, from the request until the hold ends.
 type restore struct {
 	engine    *Engine
@@ -274,109 +165,6 @@ func (r *restore) leaveNetwork() {
 		r.engine.log.Warn("a network namespace may be left locked", "error", err)
 	}
 	r.network = nil
-}
-
-// prepare readies CRIU for its request, and returns the files that it has got since its start.
-func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given []*rpc.InheritFd) ([]*rpc.InheritFd, error) {
-	if err := r.confiner.begin(ctx, r.s, req.Inherit); err != nil {
-		return nil, unconfined(err)
-	}
-	if err := r.awaitImages(ctx, req); err != nil {
-		return nil, err
-	}
-	compared := inBackground(func() error { return r.carried.begin(ctx, r.s.images) })
-	if err := cmp.Or(r.ready(req), compared()); err != nil {
-		return nil, err
-	}
-	if err := r.rings.complete(ctx, osfile.Path(r.s.images, ".")); err != nil {
-		return nil, err
-	}
-	semaphores, err := r.engine.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
-	if err != nil {
-		return nil, err
-	}
-	passed, err := r.passDescriptors(ctx, given)
-	if err != nil {
-		return nil, err
-	}
-	outside, err := r.confiner.prepare(ctx, r.s.cmd.Process.Pid, osfile.Path(r.s.images, "."))
-	if err != nil {
-		return nil, unconfined(err)
-	}
-	queues, err := r.makeMessageQueues(ctx, req)
-	return slices.Concat(semaphores, passed, outside, queues), err
-}
-
-// awaitImages waits until the images are complete. Meanwhile it builds the connections and rings that they are likely to have.
-func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (err error) {
-	if req.AtReady != nil {
-		osfile.GrowTable(r.blank, 2048) // for a userfaultfd of each process
-		defer carry.ServeForecasts(req.Inherit[carry.ForecastsKey], func(of carry.Topic, list *os.File) { r.buildAhead(ctx, of, list) })()
-		req.Lazy, err = req.AtReady(ctx)
-	}
-	return err
-}
-
-// buildAhead builds what a forecast lists.
-func (r *restore) buildAhead(ctx context.Context, of carry.Topic, list *os.File) {
-	if of == carry.Connections {
-		r.carried.buildAhead(ctx, list)
-	} else if err := r.rings.windAhead(ctx, list); err != nil && ctx.Err() == nil {
-		r.engine.log.Warn("an io_uring is not built ahead, so the pause is longer", "error", err)
-	}
-}
-
-// ready checks the images.
-func (r *restore) ready(req *engine.RestoreRequest) (err error) {
-	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
-		return err
-	}
-	if r.confiner.init == 0 && !req.Options.FromInside() && req.Options.JoinIPC == "" { // else CRIU cannot open this process's descriptors, or join
-		if err := r.memory.useReady(req.Inherit[engine.IPC]); err != nil {
-			return err
-		}
-	}
-	check := image.Check
-	if req.Lazy {
-		if err := mayLazy("restore"); err != nil {
-			return err
-		}
-		check = image.CheckLazy
-	}
-	if err := check(osfile.Path(r.s.images, ".")); err != nil {
-		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
-	}
-	if r.samePaths, err = samePaths(osfile.Path(r.s.images, "."), req.Options.External); err != nil {
-		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
-	}
-	if r.repairs, err = readRepairs(r.s.cmd.Process.Pid, osfile.Path(r.s.images, ".")); err != nil {
-		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
-	}
-	r.s.beside = append(r.s.beside, r.repairs.ofUsers)
-	if r.registers, err = readRegisters(osfile.Path(r.s.images, ".")); err != nil {
-		return err
-	}
-	if err := image.FillBlank(osfile.Path(r.s.images, "."), r.blank); err != nil {
-		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
-	}
-	if req.Lazy {
-		if err := withoutHugePages(osfile.Path(r.s.images, ".")); err != nil {
-			return errs.New(errs.Failed, "restore: keep huge pages out of the memory that is to be filled: %w", err)
-		}
-	}
-	return nil
-}
-
-// connectFiller sets up the relay of a lazy restore. The filler then reads the pagemaps, so they must be final.
-func (r *restore) connectFiller(ctx context.Context) (err error) {
-	if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err == nil {
-		r.s.beside = append(r.s.beside, r.relay)
-		err = errs.WrapAs(errs.Failed, r.linkFiller(ctx), "restore: connect its forks with the filler")
-	}
-	if err != nil && r.cloner != nil {
-		return errors.Join(err, r.showClones())
-	}
-	return err
 }
 
 // killTree kills the tree and CRIU. A CRIU that is still releasing the tree would wait forever for the dead tasks.
