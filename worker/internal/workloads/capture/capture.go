@@ -54,6 +54,7 @@ type Capturer struct {
 
 	treeLocks registry.Table[treeLock]
 	copied    sync.Map // for each workload, the volumes.Member with the directories of its Taker
+	refusals  sync.Map // for some workloads, their last refusal
 }
 
 // refreshLocked asks a container's manager for its present settings, stores them in the record, and returns the record.

@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -11,10 +12,37 @@ import (
 )
 
 // A workload that cannot be dumped gets restore points with only its files. A point that fails ends its Taker, so the
-// next one asks the doctor again.
+// next one asks the doctor again. What the doctor does not know shows as a refused dump, which is remembered for a while.
 
 // doctorShare is how many times as long as a look of the doctor a Taker of such points waits for the next.
 const doctorShare = 100
+
+// refusalHolds is how long after a refused dump the points have only files, before a dump is tried again.
+const refusalHolds = time.Minute
+
+// refusal is a dump that was refused.
+type refusal struct {
+	pid int // of the tree
+	at  time.Time
+	why string
+}
+
+// noteFailure remembers the error of a freeze, if it says that the tree cannot be dumped.
+func (t *Taker) noteFailure(err error) {
+	if errs.KindOf(err) == errs.Refused && !t.FilesOnly() {
+		t.capturer.refusals.Store(t.e.Name, refusal{pid: t.Record.Pid, at: time.Now(), why: err.Error()})
+	}
+}
+
+// recentRefusal returns why the last dump of r's tree was refused, or "" if that no longer holds.
+func (ca *Capturer) recentRefusal(r records.Record) string {
+	stored, _ := ca.refusals.Load(r.Spec.Name)
+	if last, has := stored.(refusal); has && last.pid == r.Pid && time.Since(last.at) < refusalHolds {
+		return last.why
+	}
+	ca.refusals.Delete(r.Spec.Name)
+	return ""
+}
 
 // whyFilesOnly says why the points of r's tree are to have no processes, or returns "".
 func (ca *Capturer) whyFilesOnly(ctx context.Context, r records.Record) (string, error) {
@@ -30,7 +58,7 @@ func (ca *Capturer) whyFilesOnly(ctx context.Context, r records.Record) (string,
 		return "", nil
 	}
 	inv, err := ca.Doctor(ctx, r.Spec.Name)
-	return inv.WhyFilesOnly(), err
+	return cmp.Or(inv.WhyFilesOnly(), ca.recentRefusal(r)), err
 }
 
 // checkStillUndumpable fails from time to time if a point has only files, and could have the processes again. A container's

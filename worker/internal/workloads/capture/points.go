@@ -130,6 +130,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 		taken, err = t.Freeze(ctx, with, &m)
 		return err
 	})
+	t.noteFailure(err)
 	if own.end(); err == nil {
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
