@@ -3,6 +3,8 @@ package image
 import (
 	"encoding/binary"
 	"net/netip"
+	"path"
+	"strings"
 )
 
 // Listeners returns the addresses at which a dumped tree listened with TCP.
@@ -19,6 +21,20 @@ func Listeners(dir string) (all []netip.AddrPort, err error) {
 		}
 		addr, _ := netip.AddrFromSlice(raw) // the port is of use without it
 		all = append(all, netip.AddrPortFrom(addr, uint16(socket.number(7))))
+		return nil
+	})
+	return all, err
+}
+
+// ListenerPaths returns the absolute paths at which a dumped tree listened with unix sockets.
+func ListenerPaths(dir string) (all []string, err error) {
+	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
+		file, _ := parse(b)
+		socket, _ := file.message(fieldUnixSocket)
+		name, _, _ := strings.Cut(socket.text(unixAddress), "\x00")
+		if socket.number(unixState) == tcpListen && socket.number(unixDeleted) == 0 && path.IsAbs(name) {
+			all = append(all, name)
+		}
 		return nil
 	})
 	return all, err

@@ -8,7 +8,7 @@ import (
 )
 
 // Fields of a unix_sk_entry (images/sk-unix.proto).
-const unixType, unixState, unixFlags, unixBacklog, unixPeer, unixShutdown, unixDeleted = 3, 4, 6, 7, 8, 12, 15
+const unixType, unixState, unixFlags, unixBacklog, unixPeer, unixAddress, unixShutdown, unixDeleted = 3, 4, 6, 7, 8, 11, 12, 15
 
 // withUnix adds what only a unix_sk_entry says of a socket.
 func (s Socket) withUnix(f fields) Socket {
@@ -45,7 +45,7 @@ func (r Repairs) ForgetUnlinked(dir string) error {
 // RenameUnix gives unix sockets in the images in dir the addresses that paths has for their inodes. CRIU would bind each to
 // the name that it was bound to, where no client looks for it any more.
 func (r Repairs) RenameUnix(dir string, paths map[uint64]string) error {
-	const fieldName, longest = 11, len(unix.RawSockaddrUnix{}.Path) - 1
+	const longest = len(unix.RawSockaddrUnix{}.Path) - 1
 	changes := map[uint64]func([]byte) []byte{}
 	for _, s := range r.Sockets {
 		path := paths[s.Inode]
@@ -54,7 +54,7 @@ func (r Repairs) RenameUnix(dir string, paths map[uint64]string) error {
 		}
 		if path != "" {
 			changes[s.ID] = func(entry []byte) []byte {
-				return withText(without(entry, fieldName, unixDeleted), fieldName, path+"\x00")
+				return withText(without(entry, unixAddress, unixDeleted), unixAddress, path+"\x00")
 			}
 		}
 	}

@@ -132,6 +132,17 @@ func SocketInode(object string) (inode uint64, is bool) {
 	return inode, is
 }
 
+// Sockets returns the inodes of the sockets that the processes have open.
+func Sockets(pids ...int) map[uint64]bool {
+	open := map[uint64]bool{}
+	for d := range Descriptors(pids...) {
+		if inode, is := SocketInode(d.Object()); is {
+			open[inode] = true
+		}
+	}
+	return open
+}
+
 // SocketProtocol returns the kernel's name for the protocol of the socket behind a link in /proc, such as "TCPv6" or
 // "UNIX-STREAM". It returns "" if there is no socket.
 func SocketProtocol(link string) string {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -46,8 +47,27 @@ func Renamed(pid, fd int) string {
 	return now
 }
 
-// IsAt reports whether clients reach a stream socket at a path, whichever name it was bound to.
-func (s Unix) IsAt(name string) bool {
+// TakenPaths returns those of the paths at which a socket of the caller's network listens. It ignores the sockets for whose inodes
+// isSpared is true.
+func TakenPaths(paths []string, isSpared func(inode uint32) bool) (taken []string) {
+	if len(paths) == 0 {
+		return nil
+	}
+	bound, _ := BoundUnix(proc.ThisThread) // a kernel without that table has no such sockets
+	described, _ := ListUnix()             // without this one, only the bound names count
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(paths))) {
+		takes := func(s Bound) bool {
+			return s.Listening && (s.Name == name || described[s.Inode].isAt(name)) && !isSpared(s.Inode)
+		}
+		if slices.ContainsFunc(bound, takes) {
+			taken = append(taken, name)
+		}
+	}
+	return taken
+}
+
+// isAt reports whether clients reach a stream socket at a path, whichever name it was bound to.
+func (s Unix) isAt(name string) bool {
 	var st unix.Stat_t
 	if s.File == 0 || unix.Stat(name, &st) != nil || uint32(st.Ino) != s.File {
 		return false

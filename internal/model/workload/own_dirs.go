@@ -20,6 +20,11 @@ func (s Spec) SeesMounts() bool {
 	return s.Kind == Run && s.Rootfs == "" && (s.Tmp != "" || s.Run != "")
 }
 
+// SeesHostsPaths reports whether a path outside the tree's volumes and private directories means the same as on its host.
+func (s Spec) SeesHostsPaths() bool {
+	return s.SeesMounts() || !s.Traits().Sandboxed && !s.Traits().OwnRoot
+}
+
 // OwnDirs returns the tree's private in-memory directories, except /dev and those that a volume covers.
 func (s Spec) OwnDirs() (dirs []string) {
 	if s.Tmp == Own || s.Tmp == "" && s.SeesMounts() {

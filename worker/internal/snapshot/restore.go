@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
-	"drover/internal/linux/socktab"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
@@ -56,6 +54,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	asking, end := context.WithCancel(ctx)
 	defer end()
 	go func() { free <- h.AddressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
+	if err := x.checkSocketPaths(r.Spec); err != nil {
+		return err
+	}
 	if err := x.claim(ctx, r); err != nil {
 		return err
 	}
@@ -152,22 +153,6 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	return arrival.Sync(ctx)
-}
-
-// hasPortTaken reports whether another program listens where the stored tree did.
-func (x Restoration) hasPortTaken(s workload.Spec) bool {
-	wanted, _ := image.Listeners(files.Through(x.From.images().File)) // without an answer, none counts as taken
-	var taken []socktab.TCP
-	_ = network.Within(x.Host.Address(s).NetNS(), func() (err error) {
-		taken, err = socktab.ListTCP(1 << socktab.Listening)
-		return err
-	})
-	return slices.ContainsFunc(taken, func(other socktab.TCP) bool {
-		return slices.ContainsFunc(wanted, func(own netip.AddrPort) bool {
-			a, b := own.Addr(), other.Local.Addr()
-			return own.Port() == other.Local.Port() && a.Is4() == b.Is4() && (a == b || a.IsUnspecified() || b.IsUnspecified())
-		})
-	})
 }
 
 // wasLeftStopped reports whether drover had left the tree stopped before this checkpoint was taken. CRIU restores such

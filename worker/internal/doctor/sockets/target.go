@@ -43,23 +43,9 @@ func (dst *Target) CheckPaths(f *base.Findings) {
 // inspectUnixSockets finds local programs that listen at the tree's socket paths, which a restore would take from them.
 // It ignores those that the move replaces.
 func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.Status) {
-	seesHost := inv.Spec.SeesMounts() || !inv.Spec.Traits().Sandboxed && !inv.Spec.Traits().OwnRoot
-	if len(inv.Sockets) == 0 || !seesHost {
-		return
-	}
-	bound, err := socktab.BoundUnix(proc.ThisThread)
-	if err != nil {
-		return
-	}
-	described, _ := socktab.ListUnix() // without that table, only the bound names count
-	left := sync.OnceValue(func() map[string]bool { return replacedSockets(inv, here) })
-	for _, path := range slices.Compact(slices.Sorted(slices.Values(inv.Sockets))) { // each accepted connection has its path too
-		takes := func(s socktab.Bound) bool {
-			return s.Listening && (s.Name == path || described[s.Inode].IsAt(path)) && !left()[base.SocketName(s.Inode)]
-		}
-		if slices.ContainsFunc(bound, takes) {
-			dst.TakenPaths = append(dst.TakenPaths, path)
-		}
+	if inv.Spec.SeesHostsPaths() {
+		replaced := sync.OnceValue(func() map[string]bool { return replacedSockets(inv, here) })
+		dst.TakenPaths = socktab.TakenPaths(inv.Sockets, func(inode uint32) bool { return replaced()[base.SocketName(inode)] })
 	}
 }
 

@@ -56,12 +56,4 @@ func (s *session) connected() bool {
 }
 
 // socketsOf returns the inodes of the sockets that a cgroup's processes have.
-func socketsOf(g cgroup.Group) map[uint64]bool {
-	all := map[uint64]bool{}
-	for d := range proc.Descriptors(proc.InCgroup(string(g))...) {
-		if inode, is := proc.SocketInode(d.Object()); is {
-			all[inode] = true
-		}
-	}
-	return all
-}
+func socketsOf(g cgroup.Group) map[uint64]bool { return proc.Sockets(proc.InCgroup(string(g))...) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -65,7 +66,7 @@ func (t Tree) listeners() ([]socktab.TCP, error) {
 		return nil, err
 	}
 	pids, err := cgroup.Group(t.Status().Cgroup).Pids()
-	own := socketsOf(pids)
+	own := proc.Sockets(pids...)
 	all = slices.DeleteFunc(all, func(l socktab.TCP) bool { return !own[uint64(l.Inode)] })
 	slices.SortFunc(all, func(a, b socktab.TCP) int {
 		return cmp.Or(cmp.Compare(a.Local.Port(), b.Local.Port()), a.Local.Compare(b.Local))

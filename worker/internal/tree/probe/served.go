@@ -68,7 +68,7 @@ func boundBy(pids []int) (own []bound, err error) {
 	if len(own) == 0 {
 		return nil, nil
 	}
-	open := socketsOf(pids)
+	open := proc.Sockets(pids...)
 	return slices.DeleteFunc(own, func(b bound) bool { return !open[b.inode] }), nil
 }
 
@@ -81,17 +81,6 @@ func onePerNetwork(pids []int) (some []int) {
 		}
 	}
 	return some
-}
-
-// socketsOf returns the inodes of the sockets that the processes have open.
-func socketsOf(pids []int) map[uint64]bool {
-	own := map[uint64]bool{}
-	for d := range proc.Descriptors(pids...) {
-		if inode, is := proc.SocketInode(d.Object()); is {
-			own[inode] = true
-		}
-	}
-	return own
 }
 
 // bound is a socket that waits for clients.
