@@ -87,8 +87,14 @@ func TestACopyIsLikeItsSource(t *testing.T) {
 func movesAlike(t *testing.T, s *fixture.Cluster, name string, from, to *cluster.Member) (likeness.Facts, api.Migration) {
 	t.Helper()
 	m := s.Move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
-	was := factsOf(t, from, name)
-	alike(t, "moved", was, factsOf(t, to, name))
+	var was, is likeness.Facts
+	// The copy's timers have stood still for the pause, so one may expire that much later than its original.
+	hosttest.Eventually(t, "each alarm has reached both copies", func() bool {
+		was, is = factsOf(t, from, name), factsOf(t, to, name)
+		all := is.Since(was)
+		return !slices.ContainsFunc(all, func(d likeness.Difference) bool { return isOfAlarm(d) && !inHandler(d, all) })
+	})
+	alike(t, "moved", was, is)
 	s.Do(t, "rm", name, "--host", from.Name)
 	s.Do(t, "continue", name)
 	return was, m
@@ -124,21 +130,29 @@ var (
 
 var signalSets = regexp.MustCompile(`^(.* thread \d+) (ShdPnd|SigBlk) was "([0-9a-f]+)" and is "([0-9a-f]+)"$`)
 
+// signalChange returns the signals that a set of a thread has gained and lost. It returns zeros for another difference.
+func signalChange(d likeness.Difference) (thread, set string, gained, lost uint64) {
+	m := signalSets.FindStringSubmatch(d.String())
+	if m == nil {
+		return "", "", 0, 0
+	}
+	was, _ := strconv.ParseUint(m[3], 16, 64)
+	is, _ := strconv.ParseUint(m[4], 16, 64)
+	return m[1], m[2], is &^ was, was &^ is
+}
+
+// isOfAlarm reports whether a set of signals differs only in SIGALRM.
+func isOfAlarm(d likeness.Difference) bool {
+	_, _, gained, lost := signalChange(d)
+	return gained|lost == 1<<(syscall.SIGALRM-1)
+}
+
 // inHandler reports whether d shows a signal that is pending in one copy, while the other has entered its handler and
 // blocks just that signal. A timer that expires while the copies are stopped does that.
 func inHandler(d likeness.Difference, all []likeness.Difference) bool {
-	change := func(d likeness.Difference) (thread, set string, gained, lost uint64) {
-		m := signalSets.FindStringSubmatch(d.String())
-		if m == nil {
-			return "", "", 0, 0
-		}
-		was, _ := strconv.ParseUint(m[3], 16, 64)
-		is, _ := strconv.ParseUint(m[4], 16, 64)
-		return m[1], m[2], is &^ was, was &^ is
-	}
-	thread, set, gained, lost := change(d)
-	return gained|lost == 1<<(syscall.SIGALRM-1) && slices.ContainsFunc(all, func(o likeness.Difference) bool {
-		same, other, g, l := change(o)
+	thread, set, gained, lost := signalChange(d)
+	return isOfAlarm(d) && slices.ContainsFunc(all, func(o likeness.Difference) bool {
+		same, other, g, l := signalChange(o)
 		return same == thread && other != set && g == lost && l == gained
 	})
 }
