@@ -32,7 +32,8 @@ func ListenerPaths(dir string) (all []string, err error) {
 		file, _ := parse(b)
 		socket, _ := file.message(fieldUnixSocket)
 		name, _, _ := strings.Cut(socket.text(unixAddress), "\x00")
-		if socket.number(unixState) == tcpListen && socket.number(unixDeleted) == 0 && path.IsAbs(name) {
+		isOwn := socket.number(unixFlags)&unixExtern == 0 // the images also describe the other ends of its connections
+		if isOwn && socket.number(unixState) == tcpListen && socket.number(unixDeleted) == 0 && path.IsAbs(name) {
 			all = append(all, name)
 		}
 		return nil
