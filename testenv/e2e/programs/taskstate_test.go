@@ -122,22 +122,28 @@ while True: signal.pause()
 
 func TestStateThatCRIULeavesOutIsRefused(t *testing.T) {
 	s := newCluster(t)
-	for _, c := range []struct{ kind, words string }{
+	type refusal struct{ kind, words string }
+	refusals := []refusal{
 		{"landlock", "Landlock"},
 		{"session-key", "keyring"},
 		{"process-key", "keyring"},
 		{"thread-key", "keyring"},
 		{"dispatch", "syscall user dispatch"},
-		{"cpuid", "CPUID"},
 		{"ldt", "LDT"},
 		{"network", "other namespaces"},
 		{"pids", "pid namespace"},
 		{"descriptors", "descriptors"},
 		{"sealed", "seal"},
-		{"denied", "protection key"},
 		{"stat", "/task/"},
 		{"opener", "root's rights"},
-	} {
+	}
+	features := strings.Fields(on(t, s.Alpha, "cat /proc/cpuinfo"))
+	for feature, r := range map[string]refusal{"cpuid_fault": {"cpuid", "CPUID"}, "ospke": {"denied", "protection key"}} {
+		if slices.Contains(features, feature) { // on other processors no program can have that state
+			refusals = append(refusals, r)
+		}
+	}
+	for _, c := range refusals {
 		t.Run(c.kind, func(t *testing.T) {
 			t.Parallel() // the doctor watches each state for seconds
 			runUntilReady(t, s, c.kind, "--", "python3", "-c", unmovableProgram, c.kind)
@@ -164,9 +170,9 @@ const fetcher = `require('http').createServer((question, answer) => {
 }).listen(7000, () => console.log('ready', born))
 const born = Date.now()`
 
+// Node.js guards its code with a protection key, if the processor has them.
 func TestNodeKeepsItsProtectionKeys(t *testing.T) {
 	s := newCluster(t)
-	on(t, s.Alpha, "grep -qw ospke /proc/cpuinfo") // the test needs a processor with protection keys
 	for i, after := range []string{"move", "recovery"} {
 		t.Run("after a "+after, func(t *testing.T) {
 			address := fmt.Sprint("10.77.0.", 65+i)

@@ -12,9 +12,13 @@ NO_ACCESS, NO_WRITE = 1, 2
 MSEAL = 462
 MCE_KILL, MCE_KILL_GET, GET_SPECULATION, SET_SPECULATION, SET_MDWE, GET_MDWE, SET_MERGE, GET_MERGE = 33, 34, 52, 53, 65, 66, 67, 68
 F_SETOWN_EX, F_GETOWN_EX, F_GETOWNER_UIDS = 15, 16, 17
+with open("/proc/cpuinfo") as f:
+    has_keys = "ospke" in f.read().split()
 
 
 def ask(function, *args):
+    if function.startswith("pkey_") and not has_keys:  # on such a processor all memory has key 0, and every thread may use it
+        return ask("mprotect", *args[:3]) if function == "pkey_mprotect" else 0
     return getattr(libc, function)(*(ctypes.c_long(a) for a in args + (0,) * (6 - len(args))))
 
 
@@ -38,9 +42,9 @@ def region(name, protection=RW, key=0, flags=0x22):
 
 def mapping(at):
     with open("/proc/self/smaps") as f:
-        for m in re.finditer(r"^(\w+)-(\w+) (\S+) .*?^ProtectionKey: +(\d+).*?^VmFlags: (.*?)$", f.read(), re.M | re.S):
+        for m in re.finditer(r"^(\w+)-(\w+) (\S+) (.*?)^VmFlags: (.*?)$", f.read(), re.M | re.S):
             if int(m[1], 16) <= at < int(m[2], 16):
-                return m[3], int(m[4]), sorted({"sl", "mg", "lo", "lf"} & set(m[5].split()))
+                return m[3], re.findall(r"ProtectionKey: +(\d+)", m[4]), sorted({"sl", "mg", "lo", "lf"} & set(m[5].split()))
 
 
 def of_process():
