@@ -61,6 +61,10 @@ type (
 	Network = routes.Network
 	// Announce says how the network outside learns where an address is.
 	Announce = routes.Announce
+	// Encryption says whether the networks are encrypted.
+	Encryption = routes.Encryption
+	// TunnelKey is a host's public key in the tunnel.
+	TunnelKey = routes.Key
 	// Passing is transit traffic: the connections that a host forwards for a workload on another host.
 	Passing = routes.Transit
 	// Connection is a TCP connection as its workload sees it.

@@ -149,7 +149,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
 		l.protection.KeepVerified, l.operations.Serve, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
 		l.local.Run, l.drills.KeepTried,
-		l.preparation.KeepInStep,
+		l.preparation.KeepInStep, l.networks.ChangeOver,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

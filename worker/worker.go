@@ -11,6 +11,7 @@ import (
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/network/routed"
+	"drover/worker/internal/network/wireguard"
 	"drover/worker/internal/upgrade"
 )
 
@@ -45,6 +46,9 @@ func Helper(args []string) (code int, ran bool) {
 		return criushim.Main(args[1:]), true
 	case placeholder.Name: // containerd's shim starts it in place of runc
 		return placeholder.Main(args[1:]), true
+	}
+	if len(args) > 2 && args[1] == "keeper" && args[2] == wireguard.Command {
+		return wireguard.Main(args[3:]), true
 	}
 	if len(args) > 1 && args[1] == "keeper" {
 		return keeper.Main(args[2:]), true

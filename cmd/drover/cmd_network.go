@@ -29,7 +29,7 @@ var (
 	}
 	pageNetworkAdd = page{
 		use: "add NAME RANGE", short: "add a network whose addresses can move between any hosts",
-		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through a tunnel. A service gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets. A range in which a host has an address or a route is refused.
+		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through an encrypted tunnel. A service gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets. A range in which a host has an address or a route is refused.
 
 Without --announce, only services and the workers' hosts reach the range. Other clients connect to any worker's host, at a port that drover run --publish opens on all of them.
 
@@ -39,6 +39,15 @@ Repeating the command changes nothing. See docs/network.md.`,
 		example: `drover network add inner 172.16.128.0/20
 drover network add dc 192.0.2.0/24 --announce table`,
 		exits: exits{errs.Conflict: "the name or a part of the range is in use", errs.Refused: "a host's link is too narrow for --mtu"},
+	}
+	pageNetworkEncryption = page{
+		use: "encryption on|off", short: "switch the encryption of all networks on or off",
+		long: `The tunnel between the hosts is encrypted and authenticated with WireGuard. off saves that CPU time, but lets whoever has access to the links between the hosts read and forge the services' traffic. Use it only on links that are private or encrypted already.
+
+Connections stay open, but packets are lost for about a second. All hosts must answer.`,
+		example: `drover network encryption off
+drover network encryption on`,
+		exits: exits{errs.Conflict: "a host does not answer or cannot encrypt, or a service of a network is moving"},
 	}
 )
 
@@ -63,7 +72,7 @@ func (a *app) cmdNetwork() *cobra.Command {
 		Use: "network", Short: "add networks for hosts without a common subnet",
 		Long: "See also drover list networks and drover rm network/NAME.",
 	}
-	family.AddCommand(a.cmdNetworkAdd())
+	family.AddCommand(a.cmdNetworkAdd(), a.cmdNetworkEncryption())
 	return family
 }
 
@@ -84,8 +93,32 @@ func (a *app) cmdNetworkAdd() *cobra.Command {
 		return n.Check()
 	}
 	cmd.Flags().StringVar((*string)(&n.Announce), "announce", "", "how the network outside learns where an address is: table or hook (default: it does not)")
-	cmd.Flags().IntVar(&n.MTU, "mtu", 0, "MTU of the services' links (default: the largest that the hosts' links carry, at most 1450)")
+	cmd.Flags().IntVar(&n.MTU, "mtu", 0, "MTU of the services' links (default: the largest that the hosts' links carry, at most 1390)")
 	return cmd
+}
+
+func (a *app) cmdNetworkEncryption() *cobra.Command {
+	cmd := a.command(pageNetworkEncryption, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		encryption := routes.Encryption(args[0])
+		if err := c.SetEncryption(ctx, encryption); err != nil {
+			return err
+		}
+		return a.Show(encryptionView{encryption == routes.Encrypted})
+	}))
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error { return routes.Encryption(args[0]).Check() }
+	return cmd
+}
+
+type encryptionView struct {
+	Encrypted bool `json:"encrypted"`
+}
+
+func (v encryptionView) WriteText(w io.Writer) {
+	if v.Encrypted {
+		fmt.Fprintln(w, "the networks are encrypted")
+	} else {
+		fmt.Fprintln(w, "the networks are not encrypted; drover network encryption on changes that")
+	}
 }
 
 type (
@@ -105,6 +138,11 @@ func (v networksView) WriteText(w io.Writer) {
 		rows = append(rows, []string{n.Name, n.Range.String(), render.OrDash(string(n.Announce)), strconv.Itoa(n.MTU), strconv.Itoa(n.Workloads)})
 	}
 	render.Table(w, "NAME RANGE ANNOUNCED MTU SERVICES", rows)
+	if v[0].EncryptionWaits != "" {
+		fmt.Fprintf(w, "the networks are not encrypted yet: %s\n", render.OneLine(v[0].EncryptionWaits))
+	} else {
+		encryptionView{v[0].Encrypted}.WriteText(w)
+	}
 	for _, host := range slices.Sorted(maps.Keys(v[0].Lacking)) { // a host has all networks or none
 		fmt.Fprintf(w, "%s does not route the networks: %s\n", host, render.OneLine(v[0].Lacking[host]))
 	}

@@ -328,6 +328,12 @@ type Calls interface {
 	AddNetwork(ctx context.Context, n routes.Network) (Network, error)
 	//drover:call POST /v1/networks/{name}/remove NeedAdmin
 	RemoveNetwork(ctx context.Context, name string) error
+	// SetEncryption switches the encryption of all networks on or off, and waits for the hosts to follow.
+	//drover:call POST /v1/tunnel/encryption NeedAdmin
+	SetEncryption(ctx context.Context, encryption routes.Encryption) error
+	// RotateTunnelKeys gives each host a new key for the tunnel, and returns the hosts once all use theirs.
+	//drover:call POST /v1/tunnel/keys NeedAdmin
+	RotateTunnelKeys(ctx context.Context) ([]string, error)
 	// Passing returns a host's transit traffic: the connections that it forwards for workloads on other hosts.
 	//drover:call GET /v1/hosts/{name}/passing NeedMember
 	Passing(ctx context.Context, host string) ([]routes.Transit, error)

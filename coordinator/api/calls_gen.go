@@ -118,6 +118,8 @@ var table = call.Table[Calls]{
 	{Name: "Networks", Method: Calls.Networks, Pattern: "GET /v1/networks", Need: string(NeedMember)},
 	{Name: "AddNetwork", Method: Calls.AddNetwork, Pattern: "POST /v1/networks", Need: string(NeedAdmin)},
 	{Name: "RemoveNetwork", Method: Calls.RemoveNetwork, Pattern: "POST /v1/networks/{name}/remove", Need: string(NeedAdmin)},
+	{Name: "SetEncryption", Method: Calls.SetEncryption, Pattern: "POST /v1/tunnel/encryption", Need: string(NeedAdmin)},
+	{Name: "RotateTunnelKeys", Method: Calls.RotateTunnelKeys, Pattern: "POST /v1/tunnel/keys", Need: string(NeedAdmin)},
 	{Name: "Passing", Method: Calls.Passing, Pattern: "GET /v1/hosts/{name}/passing", Need: string(NeedMember)},
 	{Name: "CutPassing", Method: Calls.CutPassing, Pattern: "POST /v1/hosts/{name}/cut", Need: string(NeedOperator)},
 	{Name: "RecoverSite", Method: Calls.RecoverSite, Pattern: "POST /v1/recoveries/site", Need: string(NeedOperator)},
@@ -433,6 +435,12 @@ func (via proxy) AddNetwork(ctx context.Context, n routes.Network) (Network, err
 }
 func (via proxy) RemoveNetwork(ctx context.Context, name string) error {
 	return call.Do(ctx, via.Proxy, "RemoveNetwork", &name)
+}
+func (via proxy) SetEncryption(ctx context.Context, encryption routes.Encryption) error {
+	return call.Do(ctx, via.Proxy, "SetEncryption", &encryption)
+}
+func (via proxy) RotateTunnelKeys(ctx context.Context) ([]string, error) {
+	return call.Get[[]string](ctx, via.Proxy, "RotateTunnelKeys")
 }
 func (via proxy) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
 	return call.Get[[]routes.Transit](ctx, via.Proxy, "Passing", &host)

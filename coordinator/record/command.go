@@ -85,6 +85,9 @@ const (
 	TypeNetworkRemove Type = "network-remove"
 	TypeHostTunnel    Type = "host-tunnel"
 
+	TypeTunnelEncrypt    Type = "tunnel-encrypt"
+	TypeTunnelKeysRotate Type = "tunnel-keys-rotate"
+
 	TypeOperationPut Type = "operation-put"
 )
 
@@ -189,6 +192,9 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeNetworkAdd:    decode[NetworkAdd],
 	TypeNetworkRemove: decode[NetworkRemove],
 	TypeHostTunnel:    decode[HostTunnel],
+
+	TypeTunnelEncrypt:    decode[TunnelEncrypt],
+	TypeTunnelKeysRotate: decode[TunnelKeysRotate],
 
 	TypeOperationPut: decode[OperationPut],
 }

@@ -36,6 +36,7 @@ func (s *State) notesDueProtections() bool        { return s.Level() >= 9 }
 func (s *State) backsUpByDefault() bool { return s.Level() >= 10 }
 func (s *State) undoesDrains() bool     { return s.Level() >= 10 }
 func (s *State) auditsEffects() bool    { return s.Level() >= 10 }
+func (s *State) encryptsTunnel() bool   { return s.Level() >= 10 }
 func (s *State) ordersSets() bool       { return s.Level() >= 10 }
 
 func (s *State) predictsPausesOfSets() bool { return s.Level() >= 10 }

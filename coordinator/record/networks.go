@@ -50,6 +50,9 @@ func (a NetworkAdd) apply(s *State, c meta) error {
 	}); name != "" {
 		return conflict("%s contains the address of service %s", a.Range, name).WithNext("choose a range that no service uses")
 	}
+	if len(s.Routing.Networks) == 0 && s.Routing.Tunnel.Encryption == routes.Pending && s.encryptsTunnel() {
+		s.Routing.Tunnel.Encryption = routes.Encrypted
+	}
 	if s.Routing.Line == 0 {
 		s.Routing.Line = uint64(c.time.UnixMicro())
 	}
@@ -153,44 +156,5 @@ func (s *State) mayPublish(spec workload.Spec) error {
 			return conflict("port %d is published by service %s already", p.Host, name).WithNext("%s", advice)
 		}
 	}
-	return nil
-}
-
-// HostTunnel records a host's tunnel endpoint. A host that already has a tunnel number keeps it. Any other host gets
-// the number that it asked for if that is free, or else the lowest free number.
-type HostTunnel struct {
-	Name string `json:"name"`
-	routes.Member
-}
-
-func (HostTunnel) kind() Type        { return TypeHostTunnel }
-func (t HostTunnel) subject() string { return t.Name }
-
-func (t HostTunnel) apply(s *State, _ meta) error {
-	h, ok := s.Hosts[t.Name]
-	if !ok {
-		return unknown("host", t.Name)
-	}
-	if !t.Tunnel.IsValid() {
-		return errs.New(errs.Invalid, "host %s has no address for the tunnel", t.Name)
-	}
-	if h.Tunnel.Tunnel = t.Tunnel; h.Tunnel.Number == 0 {
-		taken := map[int]bool{}
-		for _, other := range s.Hosts {
-			taken[other.Tunnel.Number] = true
-		}
-		number := t.Number
-		if number < 1 || number > routes.MaxNumber || taken[number] {
-			for number = 1; taken[number]; {
-				number++
-			}
-		}
-		if number > routes.MaxNumber {
-			return conflict("networks reach at most %d hosts", routes.MaxNumber)
-		}
-		h.Tunnel.Number = number
-	}
-	s.Hosts[h.Name] = h
-	s.rerouted(reroute{host: h.Name})
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
+	"drover/internal/model/routes"
 	workerapi "drover/worker/api"
 )
 
@@ -46,6 +47,9 @@ func forPrevious(change Change) Change {
 		return c
 	case WorkloadRecover:
 		c.Unrestorable = ""
+		return c
+	case HostTunnel:
+		c.Key = routes.Key{}
 		return c
 	case RecoveryKeySet:
 		c.Apart = false

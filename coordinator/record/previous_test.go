@@ -2,12 +2,16 @@ package record
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/internal/protocol/protocoltest"
 )
+
+// onceRisen are the changes that are proposed only once the level has risen.
+var onceRisen = []Type{TypeOperationPut, TypeHostDecide, TypeNoRepeat, TypeTunnelEncrypt, TypeTunnelKeysRotate}
 
 func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 	var types []reflect.Type
@@ -16,7 +20,7 @@ func TestEachFieldThatThePreviousReleaseLacksIsKeptFromIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kind := change.kind(); kind != TypeOperationPut && kind != TypeHostDecide && kind != TypeNoRepeat { // these are proposed only once the level has risen
+		if !slices.Contains(onceRisen, change.kind()) {
 			types = append(types, reflect.TypeOf(change))
 		}
 	}

@@ -47,15 +47,17 @@ func (r *rebuilder) correctNetworks() {
 	}
 	slices.SortFunc(all, func(a, b routes.Network) int { return strings.Compare(a.Name, b.Name) })
 	r.Routing.Networks, r.Routing.Line = all, cmp.Or(r.Routing.Line, view.Version.Line)
+	r.Routing.Tunnel = view.Tunnel
 	r.rerouted(reroute{})
 	r.correctTunnels()
 }
 
-// correctTunnels records the tunnel number that each host is using, because connections routed through a host depend on
-// its number.
+// correctTunnels records the tunnel number and the key that each host is using. Connections routed through a host depend
+// on its number.
 func (r *rebuilder) correctTunnels() {
 	for _, host := range slices.Sorted(maps.Keys(r.surveys)) {
-		if own := r.surveys[host].Routes.Members[host]; own.Number != 0 && r.Hosts[host].Tunnel.Number == 0 {
+		own, recorded := r.surveys[host].Routes.Members[host], r.Hosts[host].Tunnel
+		if own.Number != 0 && (recorded.Number == 0 || !own.Key.IsZero() && own.Key != recorded.Key) {
 			_ = HostTunnel{Name: host, Member: own}.apply(r.State, r.c) // else the host's next heartbeat brings it
 		}
 	}

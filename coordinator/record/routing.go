@@ -7,11 +7,13 @@ import (
 // Routing has the cluster's networks, and counts the changes of what hosts must know about them.
 type Routing struct {
 	Networks []routes.Network `json:"networks,omitempty"` // by name; the list is replaced, not changed
-	Line     uint64           `json:"line"`               // identifies the series that Count numbers; 0 until the first network
+	Tunnel   routes.Tunnel    `json:"tunnel,omitzero"`
+	Line     uint64           `json:"line"` // identifies the series that Count numbers; 0 until the first network
 	Count    uint64           `json:"count"`
 }
 
-// reroute names the host or the workload that a change of the routes was about; neither, if it was a network.
+// reroute names the host or the workload that a change of the routes was about; neither, if it was a network or
+// the tunnel.
 type reroute struct{ host, workload string }
 
 // maxReroutes is how many changes the index remembers. A host that has missed more gets all routes.
@@ -58,7 +60,8 @@ func (s *State) RoutesSince(have routes.Version) *routes.Update {
 		return nil
 	}
 	u := &routes.Update{View: routes.View{
-		Version: now, Networks: s.Routing.Networks, Members: map[string]routes.Member{}, Routes: map[string]routes.Route{},
+		Version: now, Networks: s.Routing.Networks, Tunnel: s.Routing.Tunnel,
+		Members: map[string]routes.Member{}, Routes: map[string]routes.Route{},
 	}}
 	if missed := now.Count - have.Count; have.Line == now.Line && missed <= uint64(len(known)) {
 		u.Since = have

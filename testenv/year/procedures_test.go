@@ -110,8 +110,8 @@ func (w *world) drainAtShutdown(args []string) {
 }
 
 func (w *world) rotateKeys(args []string) {
-	if args[0] == "points" {
-		w.do("cluster", "rotate-keys", "--points")
+	if args[0] != "cancelled" {
+		w.do("cluster", "rotate-keys", "--"+args[0])
 		return
 	}
 	w.members.Lock()

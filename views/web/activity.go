@@ -280,6 +280,8 @@ var deeds = map[string]deed{
 	"drill-put":                  {text: "ran drill"},
 	"network-add":                {text: "added network"},
 	"network-remove":             {text: "removed network"},
+	"tunnel-encrypt":             {text: "switched the encryption of the networks"},
+	"tunnel-keys-rotate":         {text: "rotated the keys of the networks"},
 	"unmanaged-set":              {text: "changed which unmanaged services may go down"},
 	"points-discard":             {text: "discarded the restore points of"},
 	"points-keys-rotate":         {text: "rotated the keys of restore points"},

@@ -107,8 +107,8 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 		reply.Leases = slices.DeleteFunc(reply.Leases, func(of string) bool { // a lease begins with the first stored point
 			return !s.Workloads[of].Lease.Confirmed && !rc.fleet.CanFailOver(s.Workloads[of], now)
 		})
-		if t := hb.Facts.Tunnel; len(s.Routing.Networks) > 0 && t.Tunnel.IsValid() && t.Tunnel != host.Tunnel.Tunnel && settled {
-			news = append(news, record.HostTunnel{Name: name, Member: t.Member})
+		if tunnel, isNews := s.TunnelNews(name, hb.Facts.Tunnel.Member); isNews && settled {
+			news = append(news, tunnel)
 		}
 		for i := range hb.Workloads {
 			if w, ok := s.Workloads[hb.Workloads[i].Name]; ok && w.Owner == name {

@@ -1,5 +1,5 @@
-// Package networks adds, removes and lists cluster networks, and finds the traffic that depends on a host. Heartbeats
-// bring the routes to the hosts. Start with Networks.
+// Package networks adds, removes and lists cluster networks, steers their encryption, and finds the traffic that depends
+// on a host. Heartbeats bring the routes to the hosts. Start with Networks.
 package networks
 
 import (
@@ -43,8 +43,12 @@ func (ns *Networks) List(ctx context.Context) (all []api.Network, err error) {
 				lacking[name] = why
 			}
 		}
+		encrypted, waits := s.Routing.Tunnel.Encryption == routes.Encrypted, ""
+		if why := ns.whyPending(s); why != nil {
+			waits = why.Error()
+		}
 		for _, n := range s.Routing.Networks {
-			all = append(all, api.Network{Network: n, Workloads: members[n.Name], Lacking: lacking})
+			all = append(all, api.Network{Network: n, Workloads: members[n.Name], Encrypted: encrypted, EncryptionWaits: waits, Lacking: lacking})
 		}
 	})
 	return all, nil
@@ -102,23 +106,23 @@ func (ns *Networks) AddNetwork(ctx context.Context, n routes.Network) (api.Netwo
 }
 
 // chooseMTU checks that the hosts' links can carry the requested MTU. If asked is 0, it returns the largest MTU that
-// all can carry, capped at Ethernet's minus the tunnel overhead, because a path may be narrower than the links at its
-// ends. routes.MinMTU is always accepted, since packets can be fragmented.
+// all carry in one piece, and at most what Ethernet leaves, because a path may be narrower than the links at its ends.
+// routes.MinMTU is always accepted, since packets can be fragmented.
 func (ns *Networks) chooseMTU(s *record.State, asked int) (int, error) {
-	const ethernet = 1500
-	mtu := cmp.Or(asked, ethernet-routes.Overhead(netip.IPv4Unspecified()))
+	encryption := cmp.Or(s.Routing.Tunnel.Encryption, routes.Encrypted)
+	mtu := cmp.Or(asked, routes.EthernetMTU-encryption.Overhead(netip.IPv4Unspecified()))
 	for _, h := range base.Sorted(s.Hosts) {
 		t := ns.fleet.Report(h.Name).Facts.Tunnel
 		if t.MTU == 0 {
 			continue
 		}
-		overhead := routes.Overhead(t.Tunnel.Addr())
-		if most := max(t.MTU-overhead, routes.MinMTU); asked > most {
-			return 0, errs.New(errs.Refused, "the link of host %s has an MTU of %d, which leaves %d for a network", h.Name, t.MTU, most).
-				WithNext("raise it, or leave out --mtu")
+		like := t.Tunnel.Addr()
+		if asked > routes.MinMTU && encryption.Needs(asked, like) > t.MTU {
+			return 0, errs.New(errs.Refused, "the link of host %s has an MTU of %d, which leaves %d for a network",
+				h.Name, t.MTU, max(t.MTU-encryption.Overhead(like), routes.MinMTU)).WithNext("raise it, or leave out --mtu")
 		}
 		if asked == 0 {
-			mtu = min(mtu, max(min(t.MTU, ethernet)-overhead, routes.MinMTU))
+			mtu = min(mtu, max(min(t.MTU, routes.EthernetMTU)-encryption.Overhead(like), routes.MinMTU))
 		}
 	}
 	return mtu, nil

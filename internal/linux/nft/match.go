@@ -39,6 +39,8 @@ var (
 	IsTCP = ProtocolIs(unix.IPPROTO_TCP)
 	IsUDP = ProtocolIs(unix.IPPROTO_UDP)
 	IsSYN = slices.Clip(slices.Concat(IsTCP, TCPFlagsAre(SYN|ACK, SYN)))
+	// HasSYN also matches the answer to a connection request.
+	HasSYN = slices.Clip(slices.Concat(IsTCP, TCPFlagsAre(SYN, SYN)))
 )
 
 // Matches for packets that arrive or leave by the loopback link.

@@ -106,11 +106,3 @@ func (n Network) Addresses() iter.Seq[netip.Addr] {
 		}
 	}
 }
-
-// Overhead returns how many bytes the tunnel adds to a packet, between hosts with addresses like this one.
-func Overhead(like netip.Addr) int {
-	if like.Is6() {
-		return 70
-	}
-	return 50
-}

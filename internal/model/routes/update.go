@@ -20,6 +20,7 @@ type Version struct {
 type Member struct {
 	Number int            `json:"number"` // from 1; see HostAddress
 	Tunnel netip.AddrPort `json:"tunnel"`
+	Key    Key            `json:"key,omitzero"` // public; zero until the host has reported one
 }
 
 // Route says where a workload's address is.
@@ -39,6 +40,7 @@ func (r Route) Equal(o Route) bool {
 type View struct {
 	Version  Version           `json:"version"`
 	Networks []Network         `json:"networks,omitempty"`
+	Tunnel   Tunnel            `json:"tunnel,omitzero"`
 	Members  map[string]Member `json:"members,omitempty"` // by host
 	Routes   map[string]Route  `json:"routes,omitempty"`  // by workload
 }
@@ -51,8 +53,8 @@ func (v View) NetworkOf(addr netip.Addr) (Network, bool) {
 	return Network{}, false
 }
 
-// Update brings a host's View up to date. It lists all networks, but only the members and routes that have changed. A
-// removed member or route has the zero value.
+// Update brings a host's View up to date. It has all networks and the tunnel, but only the members and routes that have
+// changed. A removed member or route has the zero value.
 type Update struct {
 	View
 	// Since is the version that the update applies to. It is zero if the update is the whole View.
@@ -78,7 +80,7 @@ func (v *View) Apply(u Update) {
 		}
 		v.Members, v.Routes = members, routes
 	}
-	v.Version, v.Networks = u.Version, u.Networks
+	v.Version, v.Networks, v.Tunnel = u.Version, u.Networks, u.Tunnel
 	for name, m := range u.Members {
 		if v.Members[name] = m; m.Number == 0 {
 			delete(v.Members, name)
@@ -96,7 +98,9 @@ type Report struct {
 	// Member has the host's number as the host remembers it, or 0. If the record has no number for the host, it assigns
 	// this one again, provided it is free.
 	Member
-	MTU int `json:"mtu,omitempty"` // of the link with the tunnel's address
+	// Rotation is the last one for which the host has made its Key.
+	Rotation uint64 `json:"rotation,omitempty"`
+	MTU      int    `json:"mtu,omitempty"` // of the link with the tunnel's address
 	// Problem says why the host does not carry out its View, or is "".
 	Problem   string      `json:"problem,omitempty"`
 	Unclaimed []Unclaimed `json:"unclaimed,omitempty"`

@@ -59,6 +59,7 @@ var operators = []Event{
 	event(Verb, "maintenance pause", 4, "MAINTENANCE"),
 	event(Verb, "maintenance resume", 4, "MAINTENANCE {|--skip|--again}"),
 	event(Verb, "network add", 3, "spare 10.66.0.0/24 {|--announce table}", "spare 10.88.0.0/16"), // podman's range
+	event(Verb, "network encryption", 2, "{on|on|off}"),
 	event(Verb, "rm network/spare", 3, ""),
 	event(Procedure, "ok-to-stop", 6, "$H {drained|drained|cordoned}"),
 	event(Verb, "plan cancel", 4, "PLAN"),
@@ -77,7 +78,7 @@ var operators = []Event{
 	event(Verb, "cluster recovery-key", 4, "/root/recovery.key"),
 	event(Disaster, "rm coordinator", 1, "$C").also("join", "token new"),
 	event(Disaster, "cluster restore", 2, "$D"),
-	event(Procedure, "cluster rotate-keys", 3, "{points|points|cancelled}"),
+	event(Procedure, "cluster rotate-keys", 3, "{points|points|networks|cancelled}"),
 	event(Verb, "cluster unmanaged", 4, "{warn|refuse}"),
 	event(Verb, "rm operator/alice", 4, ""),
 	event(Verb, "operator set", 4, "alice --key /root/alice.pub --role {viewer|mover|admin|pods}"),

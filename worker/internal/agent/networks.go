@@ -8,6 +8,7 @@ import (
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/keeper"
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/state/resources"
 )
@@ -20,7 +21,8 @@ func (a *Agent) openRouter() {
 	}
 	a.router = routed.Open(context.Background(), routed.Config{
 		Settings: settings, Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, Log: a.log, Drift: a.drift,
-		NetNS: func(workload string) string { return filepath.Join(resources.NetNSDir(a.cfg.RunDir), workload) },
+		NetNS:       func(workload string) string { return filepath.Join(resources.NetNSDir(a.cfg.RunDir), workload) },
+		StartHelper: keeper.StartBeside,
 	})
 }
 

@@ -7,13 +7,11 @@ import (
 	"os/signal"
 	"runtime"
 	"strconv"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/freezer"
-	"drover/worker/internal/host/pace"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/leases"
 )
@@ -35,19 +33,9 @@ const watchdogFD = 4
 
 // StartGuard starts `drover keeper guard` beside the keepers, for leases.Config.
 func StartGuard(dir string, lock, watchdog *os.File) error {
-	group, err := keepersGroup()
-	if err != nil {
-		return err
-	}
-	defer group.Close()
 	cmd := exec.Command("/proc/self/exe", "keeper", "guard", dir, strconv.FormatBool(watchdog != nil))
-	cmd.Args[0], cmd.Env, cmd.Dir, cmd.ExtraFiles = "drover", []string{}, "/", []*os.File{lock, watchdog}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(group.Fd())}
-	if err := pace.Normally(cmd.Start); err != nil {
-		return err
-	}
-	go func() { _ = cmd.Wait() }() // reaps it, if it ends before this worker does
-	return nil
+	cmd.ExtraFiles = []*os.File{lock, watchdog}
+	return StartBeside(cmd)
 }
 
 // shutWithin bounds one attempt to switch a workload's jobs off.

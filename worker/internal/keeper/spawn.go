@@ -93,6 +93,22 @@ func begin(ctx context.Context, dir Dir, c Config, binary string) error {
 	return said.err()
 }
 
+// StartBeside starts one of drover's helpers in the keepers' cgroup, so that it outlives the worker.
+func StartBeside(cmd *exec.Cmd) error {
+	group, err := keepersGroup()
+	if err != nil {
+		return err
+	}
+	defer group.Close()
+	cmd.Args[0], cmd.Env, cmd.Dir = "drover", []string{}, "/"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(group.Fd())}
+	if err := pace.Normally(cmd.Start); err != nil {
+		return err
+	}
+	go func() { _ = cmd.Wait() }() // reaps it, if it ends before this worker does
+	return nil
+}
+
 func pathOr(path string) string {
 	if path == "" {
 		return "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

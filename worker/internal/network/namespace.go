@@ -104,6 +104,14 @@ func makeNamespace(path string) error {
 	return err
 }
 
+// CreateEmpty binds a network namespace without links to path, unless one is bound there.
+func CreateEmpty(path string) error {
+	if _, err := Inode(path); err == nil {
+		return nil
+	}
+	return makeNamespace(path)
+}
+
 // Delete removes the namespace's links at once and unbinds it; it ends with its last process. A missing namespace is
 // not an error.
 func Delete(ctx context.Context, nsPath string) error {

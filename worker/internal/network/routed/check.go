@@ -38,7 +38,7 @@ func (r *Router) missing() (string, error) {
 // compare returns all that the kernel lacks.
 func (r *Router) compare() (map[string]bool, error) {
 	r.mu.Lock()
-	c := comparison{Router: &Router{cfg: r.cfg, policy: r.policy, view: r.view, cordoned: r.cordoned, end: r.end, tunnel: r.tunnel, loaded: r.loaded}}
+	c := comparison{Router: &Router{cfg: r.cfg, policy: r.policy, carrier: r.carrier, key: r.key, view: r.view, cordoned: r.cordoned, end: r.end, tunnel: r.tunnel, loaded: r.loaded}}
 	c.view.Members, c.view.Routes = maps.Clone(r.view.Members), maps.Clone(r.view.Routes)
 	r.mu.Unlock()
 	var ranges []netip.Prefix
@@ -55,6 +55,7 @@ func (r *Router) compare() (map[string]bool, error) {
 	}
 	return c.lacks, withHandle(func(h *netlink.Handle) error {
 		c.checkTunnel(h)
+		c.checkCarrier()
 		c.checkPolicy(h)
 		c.checkTables()
 		c.checkRoutes()
@@ -107,9 +108,9 @@ func (c comparison) checkTunnel(h *netlink.Handle) {
 	for _, n := range known {
 		destinations[string(n.HardwareAddr)] = addrOf(n.IP)
 	}
-	for name, m := range c.view.Members {
-		if name != c.cfg.Host && m.Tunnel.Addr().Is4() == c.end.at.Addr().Is4() && (destinations[string(macOf(m.Number))] != m.Tunnel.Addr() ||
-			slices.ContainsFunc(families, func(like netip.Addr) bool { return !neighbours[routes.HostAddress(m.Number, like)] })) {
+	for name, m := range c.peersLocked() {
+		if destinations[string(macOf(m.Number))] != c.tunnel.destinationOf(m).Addr() ||
+			slices.ContainsFunc(families, func(like netip.Addr) bool { return !neighbours[routes.HostAddress(m.Number, like)] }) {
 			c.lack("the tunnel's entry for host %s", name)
 		}
 	}
@@ -139,7 +140,9 @@ func (c comparison) checkTables() {
 	if !slices.Equal(c.loaded.outerBridges, outerBridges(c.host.Links)) {
 		c.lack("the rules for the host's bridges")
 	}
-	c.needElements(members(c.end.at.Addr()), c.admittedLocked())
+	if !c.tunnel.isEncrypted() {
+		c.needElements(members(c.end.at.Addr()), c.admittedLocked())
+	}
 	for _, like := range familiesOf(c.view.Networks) {
 		ports := c.portsLocked(like)
 		c.needElements(published(like), ports)

@@ -39,7 +39,7 @@ func (r *Router) Divert(addr netip.Addr, target string) (*Diversion, error) {
 			return errs.New(errs.Unavailable, "there is no tunnel to %s", target)
 		}
 		gateway := routes.HostAddress(m.Number, addr)
-		err = cmp.Or(addPeer(h, r.tunnel.queue, m, []netip.Addr{addr}), h.RouteReplace(r.tunnel.via(addr, gateway, r.tunnel.queue, r.cfg.Table, hereMetric)))
+		err = cmp.Or(r.tunnel.addPeer(h, r.tunnel.queue, m, []netip.Addr{addr}), h.RouteReplace(r.tunnel.via(addr, gateway, r.tunnel.queue, r.cfg.Table, hereMetric)))
 		if err != nil {
 			return err
 		}

@@ -1,5 +1,6 @@
 // Package routed is a host's part of the cluster networks. It routes every workload's address to its owner through a
-// VXLAN tunnel, translates published ports and outgoing connections, and announces addresses.
+// VXLAN tunnel, translates published ports and outgoing connections, and announces addresses. WireGuard carries the
+// tunnel, unless an admin has switched that off (carrier.go).
 //
 // These terms recur:
 //
@@ -10,8 +11,8 @@
 //   - A workload is released once this host's copy may run and receive packets.
 //   - A parameter called like is any address of the family, IPv4 or IPv6, that is meant.
 //
-// All state is in the kernel, so traffic goes on while the worker is down. The main routing table has up to three routes
-// to an address, and the first of them wins:
+// No packet passes through the worker, so traffic goes on while that is down. The main routing table has up to three
+// routes to an address, and the first of them wins:
 //
 //  1. to the workload's link on this host or, from its freeze on, to the target of its move;
 //  2. to the owner that the record names;

@@ -37,9 +37,20 @@ func publishedAway(like netip.Addr) *nftables.Set {
 // loadPort loads a packet's key in published.
 var loadPort = nft.Part{nft.LoadMeta(expr.MetaKeyL4PROTO, first), nft.LoadPort(nft.Destination, first+1)}
 
-// clampSegments lowers the segment size in a connection request to what fits the least MTU of IPv6.
-var clampSegments = append(nft.Load(1, rawnl.BE16(1280-40-20)),
-	&expr.Exthdr{Op: expr.ExthdrOpTcpopt, Type: unix.TCPOPT_MAXSEG, Offset: 2, Len: 2, SourceRegister: 1})
+// clampSegments lowers the segment size that a connection request or its answer offers.
+func clampSegments(size int) nft.Part {
+	return append(nft.Load(1, rawnl.BE16(uint16(size))),
+		&expr.Exthdr{Op: expr.ExthdrOpTcpopt, Type: unix.TCPOPT_MAXSEG, Offset: 2, Len: 2, SourceRegister: 1})
+}
+
+// segmentSize returns how much data a TCP segment has in a packet of that size, in the family of like.
+func segmentSize(mtu int, like netip.Addr) int {
+	const ipv4Header, ipv6Header, tcpHeader = 20, 40, 20
+	if like.Is6() {
+		return mtu - ipv6Header - tcpHeader
+	}
+	return mtu - ipv4Header - tcpHeader
+}
 
 // toPublishedPort matches a packet whose destination port is published on this host.
 func toPublishedPort(like netip.Addr) nft.Part {
@@ -61,7 +72,7 @@ func (s ruleset) publishHeld() {
 	// the segments must fit the usual paths.
 	add = s.filter("clamp", nftables.ChainHookPrerouting, afterDNAT+1)
 	for _, p := range s.all {
-		add(nft.IsSYN, nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.AddressWithin(nft.Destination, p), clampSegments)
+		add(nft.IsSYN, nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.AddressWithin(nft.Destination, p), clampSegments(segmentSize(routes.MinMTU, netip.IPv6Unspecified())))
 	}
 
 	// The tracker keeps a new connection only if its first packet passes all chains. So that packet is not dropped: it goes

@@ -27,12 +27,19 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/wireguard"
 )
 
 // TestMain runs the tests as a host of their own, in new namespaces.
 func TestMain(m *testing.M) {
 	const inside = "ROUTED_TEST_INSIDE"
+	if len(os.Args) > 2 && os.Args[2] == wireguard.Command {
+		os.Exit(wireguard.Main(os.Args[3:]))
+	}
 	if os.Getenv(inside) != "" {
+		if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil { // for the tunnel's socket
+			panic(err)
+		}
 		os.Exit(m.Run())
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)

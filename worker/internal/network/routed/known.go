@@ -10,7 +10,7 @@ import (
 func (r *Router) Known() routes.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	known := routes.View{Version: r.view.Version, Networks: slices.Clone(r.view.Networks)}
+	known := routes.View{Version: r.view.Version, Networks: slices.Clone(r.view.Networks), Tunnel: r.view.Tunnel}
 	if own, ok := r.view.Members[r.cfg.Host]; ok {
 		known.Members = map[string]routes.Member{r.cfg.Host: own}
 	}

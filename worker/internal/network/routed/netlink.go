@@ -9,7 +9,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/rawnl"
-	"drover/internal/model/routes"
 )
 
 // ours is the protocol number by which drover knows its routes and rules.
@@ -25,7 +24,7 @@ func withHandle(f func(*netlink.Handle) error) error {
 }
 
 // setDestination tells a tunnel link the address and port of a member. The library cannot give a port.
-func setDestination(index int, m routes.Member) error {
+func setDestination(index int, mac net.HardwareAddr, to netip.AddrPort) error {
 	c, err := rawnl.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
@@ -33,9 +32,9 @@ func setDestination(index int, m routes.Member) error {
 	defer c.Close()
 	header := netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(index), State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF}
 	return c.Do(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, rawnl.Attrs{
-		rawnl.Bytes(netlink.NDA_LLADDR, macOf(m.Number)),
-		rawnl.Bytes(netlink.NDA_DST, m.Tunnel.Addr().AsSlice()),
-		rawnl.Bytes(netlink.NDA_PORT, rawnl.BE16(m.Tunnel.Port())),
+		rawnl.Bytes(netlink.NDA_LLADDR, mac),
+		rawnl.Bytes(netlink.NDA_DST, to.Addr().AsSlice()),
+		rawnl.Bytes(netlink.NDA_PORT, rawnl.BE16(to.Port())),
 	}.Encode(header.Serialize()))
 }
 

@@ -168,7 +168,7 @@ func (r *Router) redirectLocked(p place, to string) error {
 		return nil
 	}
 	return cmp.Or(
-		withHandle(func(h *netlink.Handle) error { return addPeer(h, r.tunnel.queue, m, []netip.Addr{p.addr}) }),
+		withHandle(func(h *netlink.Handle) error { return r.tunnel.addPeer(h, r.tunnel.queue, m, []netip.Addr{p.addr}) }),
 		sendAway(r.view, p.addr, routes.HostAddress(m.Number, p.addr)))
 }
 

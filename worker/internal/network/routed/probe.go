@@ -26,7 +26,7 @@ func (r *Router) Probe(ctx context.Context, addr netip.Addr, host string) (route
 	end, t := r.end, r.tunnel
 	r.mu.Unlock()
 	switch {
-	case !member:
+	case !member || t.isEncrypted() && m.Key.IsZero():
 		return n, errs.New(errs.Refused, "%s has no tunnel to %s yet", r.cfg.Host, host).WithNext("drover list networks shows the state of the hosts")
 	case m.Tunnel.Addr().Is4() != end.at.Addr().Is4():
 		return n, errs.New(errs.Refused, "the tunnel cannot join %s and %s, because one is IPv4 and one IPv6", end.at.Addr(), m.Tunnel.Addr()).
@@ -39,7 +39,7 @@ func (r *Router) Probe(ctx context.Context, addr netip.Addr, host string) (route
 func (r *Router) Narrow(n routes.Network) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if needed := n.MTU + routes.Overhead(r.end.at.Addr()); r.end.mtu != 0 && r.end.mtu < needed {
+	if needed := r.view.Tunnel.Encryption.Needs(n.MTU, r.end.at.Addr()); r.end.mtu != 0 && r.end.mtu < needed {
 		return fmt.Sprintf("the link here has an MTU of %d, and network %s needs %d: large packets pass in fragments, which is slow", r.end.mtu, n.Name, needed)
 	}
 	return ""

@@ -77,7 +77,7 @@ func (p *prober) tryTunnel(ctx context.Context, n routes.Network, host string, m
 			WithNext("let it forward from and to the links %s*, such as with: %s", linkPrefix, hostFirewall().forward)
 	case ping(ctx, "", own, peer, smallPacket, pingFor/2):
 		return errs.New(errs.Refused, "small packets pass the tunnel between %s and %s, but those of %d bytes do not: the MTU on the way is below %d",
-			host, p.host, n.MTU, n.MTU+routes.Overhead(end.at.Addr())).WithNext("raise it, or use a network with a smaller --mtu")
+			host, p.host, n.MTU, t.encryption.Needs(n.MTU, end.at.Addr())).WithNext("raise it, or use a network with a smaller --mtu")
 	}
 	return errs.New(errs.Refused, "no packet passes the tunnel between %s and %s: a UDP port is closed", m.Tunnel, end.at).
 		WithNext("open it in both directions, and let %s and %s take ICMP on %s%s", host, p.host, TunnelLink, hostFirewall().portAdvice(p.port))

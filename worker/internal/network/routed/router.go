@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/netip"
+	"os/exec"
+	"path/filepath"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 	"drover/internal/wait"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/wireguard"
 )
 
 // Defaults of Settings.
@@ -43,6 +46,7 @@ type Config struct {
 	Host             string
 	StateDir, RunDir string
 	NetNS            func(workload string) string // returns the path of a workload's namespace
+	StartHelper      func(*exec.Cmd) error        // starts a process that outlives the worker
 	Log              *slog.Logger
 	Drift            *drift.Board // may be nil
 }
@@ -56,9 +60,10 @@ type Router struct {
 	claims  *claimer
 	prober  *prober
 	store   *viewStore
-	address lookup        // used by repair alone
-	unsure  bool          // used by repair alone: it must read the kernel's state again
-	due     chan struct{} // the tunnel's address is to be looked up
+	carrier *wireguard.Link // changed with mu held
+	address lookup          // used by repair alone
+	unsure  bool            // used by repair alone: it must read the kernel's state again
+	due     chan struct{}   // the tunnel's address is to be looked up
 
 	mu         sync.Mutex
 	view       routes.View
@@ -68,6 +73,8 @@ type Router struct {
 	end        underlay
 	tunnel     tunnel // zero unless the view is applied
 	number     int    // the last one that a view gave this host; see noteLocked
+	keys       *wireguard.Keys
+	key        wireguard.PrivateKey // the one of keys that fits the view
 	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
 	translated translatedConns
@@ -84,6 +91,9 @@ func Open(ctx context.Context, cfg Config) *Router {
 	r.prober = &prober{host: cfg.Host, port: cfg.Port, log: cfg.Log, netNS: cfg.NetNS, attach: r.attachProbe}
 	r.store = newViewStore(cfg.StateDir, cfg.Log)
 	r.view, r.cordoned = r.store.load()
+	r.carrier = &wireguard.Link{NetNS: cfg.NetNS(carrierName), Start: cfg.StartHelper}
+	r.keys = wireguard.OpenKeys(filepath.Join(cfg.StateDir, "tunnel-key.json"), cfg.Host, cfg.Log)
+	r.followKeysLocked()
 	r.prober.removeNamespace(ctx)
 	r.repair(ctx, true)
 	return r
@@ -110,8 +120,8 @@ func (r *Router) Trouble(workload string) string {
 func (r *Router) Take(u *routes.Update, cordoned bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if u != nil && (!u.Follows(r.view.Version) || u.Version == routes.Version{} && r.ownsAnyLocked()) {
-		return // a record that has never had a network cannot explain those of the workloads here
+	if u != nil && !r.acceptsLocked(*u) {
+		return
 	}
 	r.heard = time.Now()
 	ports := cordoned != r.cordoned
@@ -119,7 +129,7 @@ func (r *Router) Take(u *routes.Update, cordoned bool) {
 		return
 	}
 	if u == nil {
-		u = &routes.Update{View: routes.View{Version: r.view.Version, Networks: r.view.Networks}, Since: r.view.Version}
+		u = &routes.Update{View: routes.View{Version: r.view.Version, Networks: r.view.Networks, Tunnel: r.view.Tunnel}, Since: r.view.Version}
 	}
 	was := map[string]routes.Route{}
 	for name := range u.Routes {
@@ -133,8 +143,10 @@ func (r *Router) Take(u *routes.Update, cordoned bool) {
 		}
 	}
 	_, own := u.Members[r.cfg.Host]
-	whole := u.Since == routes.Version{} || own || !reflect.DeepEqual(u.Networks, r.view.Networks) || r.tunnel.index == 0
-	if r.view.Apply(*u); whole {
+	whole := u.Since == routes.Version{} || own || !reflect.DeepEqual(u.Networks, r.view.Networks) || u.Tunnel != r.view.Tunnel || r.tunnel.index == 0
+	r.view.Apply(*u)
+	if whole {
+		r.followKeysLocked()
 		r.noteLocked(r.syncLocked())
 	} else if err := r.changeLocked(was, len(u.Members) > 0, ports); err != nil {
 		r.noteLocked(err)
@@ -142,6 +154,18 @@ func (r *Router) Take(u *routes.Update, cordoned bool) {
 	if r.store.markDirty(); !r.end.at.IsValid() || whole {
 		nudge(r.due)
 	}
+}
+
+// acceptsLocked reports whether an update may replace the view.
+func (r *Router) acceptsLocked(u routes.Update) bool {
+	// A record that has never had a network cannot explain those of the workloads here. One from a backup that predates
+	// the encryption must not put their traffic on the wire.
+	hasNoNetworks := u.Version == routes.Version{}
+	decrypts := r.view.Tunnel.Encryption == routes.Encrypted && u.Tunnel.Encryption == routes.Pending
+	if hasNoNetworks && r.ownsAnyLocked() || decrypts && len(u.Networks) > 0 && len(r.view.Routes) > 0 {
+		return false
+	}
+	return u.Follows(r.view.Version)
 }
 
 // nudge wakes the reader of a channel of capacity 1, without blocking.
@@ -167,6 +191,7 @@ func (r *Router) ownsAnyLocked() bool {
 func (r *Router) noteLocked(err error) {
 	r.number = cmp.Or(r.view.Members[r.cfg.Host].Number, r.number)
 	report := routes.Report{Member: routes.Member{Number: r.number, Tunnel: r.end.at}, MTU: r.end.mtu}
+	report.Key, report.Rotation = r.offerLocked()
 	if err != nil {
 		report.Problem = err.Error()
 		if next := errs.NextOf(err); next != "" {
@@ -204,7 +229,7 @@ func (r *Router) Run(ctx context.Context) {
 			r.unsure = true
 		case <-time.After(drift.Every):
 		}
-		r.repair(ctx, changes.Occurred())
+		r.repair(ctx, changes.Occurred() || wireguard.ServerHasDied())
 	}
 }
 

@@ -68,7 +68,7 @@ func (r *Router) loadRulesLocked(h *netlink.Handle) error {
 			}
 			s.all = append(s.all, n.Range)
 		}
-		carries := len(r.view.Networks) > 0 && like.Is4() == r.end.at.Addr().Is4()
+		carries := len(r.view.Networks) > 0 && !r.tunnel.isEncrypted() && like.Is4() == r.end.at.Addr().Is4()
 		if !carries && len(s.all) == 0 && hasTable(like) != nil {
 			continue
 		}
@@ -82,7 +82,7 @@ func (r *Router) loadRulesLocked(h *netlink.Handle) error {
 	return nil
 }
 
-// load writes the table. carries says that the tunnel's own packets are of this family.
+// load writes the table. carries says that the packets of a plain tunnel are of this family.
 func (s ruleset) load(carries bool) (err error) {
 	if s.c, err = nftables.New(nftables.WithSockOptions(nft.LargeBuffers)); err != nil {
 		return err
@@ -104,9 +104,7 @@ func (s ruleset) load(carries bool) (err error) {
 	if len(s.all) > 0 && hasTable(s.like) != nil { // with the rules, which would masquerade these connections
 		err = errors.Join(err, s.r.translated.restore(s.c, s.like))
 	}
-	if carries {
-		s.guardPort()
-	}
+	s.guardPort(carries)
 	if len(s.all) > 0 {
 		s.closeRanges()
 		s.steer()
@@ -121,7 +119,7 @@ func (s ruleset) load(carries bool) (err error) {
 	return s.r.admitLocked()
 }
 
-// admitLocked opens the tunnel's port to the members, and to nobody else.
+// admitLocked opens a plain tunnel's port to the members, and to nobody else.
 func (r *Router) admitLocked() error {
 	_, err := replace(members(r.end.at.Addr()), nil, r.admittedLocked())
 	return err
@@ -142,13 +140,17 @@ func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) fun
 	return addChain(s.c, s.table, name, nftables.ChainTypeFilter, hook, priority)
 }
 
-// guardPort lets only the cluster's hosts send to the tunnel's UDP port. It blocks workloads too, whose packets would
-// be masqueraded with a host's address.
-func (s ruleset) guardPort() {
-	input, port := s.filter("input", nftables.ChainHookInput, 0), nft.PortIs(nft.Destination, uint16(s.r.cfg.Port))
+// guardPort lets only the cluster's hosts send to a plain tunnel's UDP port. It blocks workloads too, whose packets
+// would be masqueraded with a host's address.
+func (s ruleset) guardPort(carries bool) {
+	input, forward := s.filter("input", nftables.ChainHookInput, 0), s.filter("forward", nftables.ChainHookForward, 0)
+	if !carries { // the chains are empty now
+		return
+	}
+	port := nft.PortIs(nft.Destination, uint16(s.r.cfg.Port))
 	input(nft.IsUDP, port, nft.Not(nft.AddressIn(nft.Source, s.like, members(s.like))), nft.Drop)
 	input(nft.IsUDP, port, fromOurs, nft.Drop)
-	s.filter("forward", nftables.ChainHookForward, 0)(fromOurs, nft.IsUDP, port, nft.AddressIn(nft.Destination, s.like, members(s.like)), nft.Drop)
+	forward(fromOurs, nft.IsUDP, port, nft.AddressIn(nft.Destination, s.like, members(s.like)), nft.Drop)
 }
 
 // sendOn sends a packet to the gateway in the first register through a link, past the fences of the host.
@@ -282,6 +284,7 @@ func (s ruleset) leave() {
 	// A diverted packet whose queue is gone must not be routed back to the move's source. A route cannot prevent that,
 	// because the reverse path filter would use it too.
 	s.filter("queued", nftables.ChainHookForward, 0)(nft.FromLink(queueLink), nft.ToLink(TunnelLink), nft.Drop)
+	s.fitSegments(add)
 	add(toOurs, isRedirect(like), nft.Drop) // forwarding into the tunnel again is no detour to correct
 	add(toOurs, nft.Accept)
 	for _, p := range s.private {

@@ -60,7 +60,7 @@ func (r *Router) changeLocked(was map[string]routes.Route, peers, ports bool) er
 	return withHandle(func(h *netlink.Handle) error {
 		var all []error
 		if peers {
-			all = append(all, r.admitLocked(), r.syncPeersLocked(h))
+			all = append(all, r.readmitLocked(), r.syncPeersLocked(h))
 		}
 		names, touched, kept := false, map[netip.Addr]bool{}, map[netip.Addr]bool{}
 		for name, old := range was {
@@ -143,7 +143,7 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 
 // removeAllLocked removes what the networks have needed, except the host's forwarding: others may count on it by now.
 func (r *Router) removeAllLocked() error {
-	if r.tunnel.index == 0 && !exists(TunnelLink) {
+	if r.tunnel.index == 0 && !exists(TunnelLink) && !r.carrier.Exists() {
 		return nil
 	}
 	return withHandle(func(h *netlink.Handle) error {
@@ -154,7 +154,8 @@ func (r *Router) removeAllLocked() error {
 		}
 		r.passDockerLocked()
 		removeIngressTable()
-		all = append(all, r.policy.sync(h, r.view.Networks), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(h), r.writeNamesLocked())
+		all = append(all, r.policy.sync(h, r.view.Networks), removeLink(h, queueLink), removeLink(h, TunnelLink), r.carrier.Remove())
+		all = append(all, r.loadRulesLocked(h), r.writeNamesLocked())
 		if err := errors.Join(all...); err != nil {
 			return fmt.Errorf("remove the tunnel: %w", err)
 		}

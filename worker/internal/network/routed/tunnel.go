@@ -31,6 +31,7 @@ const (
 type tunnel struct {
 	index, queue int // of the two links
 	number       int // the host's
+	encryption   routes.Encryption
 }
 
 // own returns the host's address in the family of like.
@@ -51,19 +52,31 @@ func familiesOf(networks []routes.Network) []netip.Addr {
 	})
 }
 
-// makeTunnelLocked makes the two links, unless they are as they should be. A new one is down.
-func (r *Router) makeTunnelLocked(h *netlink.Handle, number int) (t tunnel, err error) {
-	t.number = number
+// mtuOf returns the largest MTU of some networks.
+func mtuOf(networks []routes.Network) (mtu int) {
+	for _, n := range networks {
+		mtu = max(mtu, n.MTU)
+	}
+	return mtu
+}
+
+// makeTunnelLocked makes the two links, and what carries them, unless they are as they should be. A new one is down.
+func (r *Router) makeTunnelLocked(h *netlink.Handle, number int) (tunnel, error) {
+	t := tunnel{number: number, encryption: r.view.Tunnel.Encryption}
+	if err := r.syncCarrierLocked(h); err != nil {
+		return t, err
+	}
 	for i, index := range []*int{&t.index, &t.queue} {
 		want := &netlink.Vxlan{LinkAttrs: netlink.NewLinkAttrs(), VxlanId: []int{tunnelVNI, queueVNI}[i], Port: r.cfg.Port, UDPCSum: true}
 		want.Name, want.HardwareAddr = []string{TunnelLink, queueLink}[i], macOf(number)
-		for _, n := range r.view.Networks {
-			want.MTU = max(want.MTU, n.MTU)
-		}
-		if r.end.link != "" || r.end.at.Addr().Is6() {
+		want.MTU = mtuOf(r.view.Networks)
+		if t.isEncrypted() {
+			want.Port = carriedPort
+		} else if r.end.link != "" || r.end.at.Addr().Is6() {
 			want.SrcAddr = r.end.at.Addr().AsSlice()
 		}
-		if *index, err = makeVxlan(h, want); err != nil {
+		var err error
+		if *index, err = r.makeVxlan(h, want, t.isEncrypted()); err != nil {
 			return t, errs.New(errs.Failed, "make link %s: %w", want.Name, err).WithNext("the kernel needs CONFIG_VXLAN")
 		}
 	}
@@ -86,19 +99,24 @@ func (r *Router) startTunnelLocked(h *netlink.Handle) error {
 	return nil
 }
 
-func makeVxlan(h *netlink.Handle, want *netlink.Vxlan) (index int, err error) {
+func (r *Router) makeVxlan(h *netlink.Handle, want *netlink.Vxlan, encrypted bool) (index int, err error) {
 	l, err := h.LinkByName(want.Name)
-	if is, ok := l.(*netlink.Vxlan); err == nil && !(ok && is.Port == want.Port && addrOf(is.SrcAddr) == addrOf(want.SrcAddr) && slices.Equal(is.HardwareAddr, want.HardwareAddr)) {
-		if err := h.LinkDel(l); err != nil {
+	is, isVxlan := l.(*netlink.Vxlan)
+	same := isVxlan && is.Port == want.Port && addrOf(is.SrcAddr) == addrOf(want.SrcAddr) && slices.Equal(is.HardwareAddr, want.HardwareAddr)
+	if err != nil || !same || r.carrier.Carries(l) != encrypted {
+		add := h.LinkAdd
+		if encrypted {
+			add = r.carrier.AddOver
+		}
+		if err := removeLink(h, want.Name); err != nil {
 			return 0, err
 		}
-		l = nil
-	}
-	if l == nil {
-		if err := h.LinkAdd(want); err != nil {
+		if err := add(want); err != nil {
 			return 0, err
 		}
-		l = want
+		if l, err = h.LinkByName(want.Name); err != nil {
+			return 0, err
+		}
 	}
 	return l.Attrs().Index, cmp.Or(tune(want.Name), h.LinkSetMTU(l, want.MTU))
 }
@@ -161,25 +179,33 @@ func giveAddress(h *netlink.Handle, index int, addr netip.Addr) error {
 }
 
 // addPeer tells a tunnel link where a member is.
-func addPeer(h *netlink.Handle, index int, m routes.Member, families []netip.Addr) error {
+func (t tunnel) addPeer(h *netlink.Handle, index int, m routes.Member, families []netip.Addr) error {
 	for _, like := range families {
 		n := &netlink.Neigh{LinkIndex: index, IP: routes.HostAddress(m.Number, like).AsSlice(), HardwareAddr: macOf(m.Number), State: netlink.NUD_PERMANENT}
 		if err := h.NeighSet(n); err != nil {
 			return err
 		}
 	}
-	return setDestination(index, m)
+	return setDestination(index, macOf(m.Number), t.destinationOf(m))
 }
 
-// syncPeersLocked makes the tunnel know the other members, and no more. A member of another family cannot be reached.
+// peersLocked returns the other members, by name. One whose address is of another family cannot be reached.
+func (r *Router) peersLocked() map[string]routes.Member {
+	peers := map[string]routes.Member{}
+	for name, m := range r.view.Members {
+		if name != r.cfg.Host && m.Tunnel.Addr().Is4() == r.end.at.Addr().Is4() {
+			peers[name] = m
+		}
+	}
+	return peers
+}
+
+// syncPeersLocked makes the two links know the other members, and no more.
 func (r *Router) syncPeersLocked(h *netlink.Handle) error {
 	macs := map[string]bool{}
-	for name, m := range r.view.Members {
-		if name == r.cfg.Host || m.Tunnel.Addr().Is4() != r.end.at.Addr().Is4() {
-			continue
-		}
+	for name, m := range r.peersLocked() {
 		macs[macOf(m.Number).String()] = true
-		if err := addPeer(h, r.tunnel.index, m, familiesOf(r.view.Networks)); err != nil {
+		if err := r.tunnel.addPeer(h, r.tunnel.index, m, familiesOf(r.view.Networks)); err != nil {
 			return fmt.Errorf("add host %s to the tunnel: %w", name, err)
 		}
 	}
@@ -187,7 +213,7 @@ func (r *Router) syncPeersLocked(h *netlink.Handle) error {
 		known, _ := h.NeighList(index, unix.AF_BRIDGE) // what an interrupted list lacks goes next time
 		for _, n := range known {
 			if !macs[n.HardwareAddr.String()] {
-				n.IP = make(net.IP, len(r.end.at.Addr().AsSlice())) // any destination
+				n.IP = make(net.IP, len(r.tunnel.destinationOf(routes.Member{Tunnel: r.end.at}).Addr().AsSlice())) // any destination
 				_ = h.NeighDel(&n)
 			}
 		}
