@@ -2,11 +2,13 @@ package networks
 
 import (
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"drover/internal/errs"
 	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
@@ -55,8 +57,8 @@ func BenchmarkGapsWhileAProviderSwitches(b *testing.B) {
 	p.gaps(b, p.run("web", "--host alpha --network vpc"), func(from string) { p.eventually("ok-to-stop " + from) })
 }
 
-// BenchmarkTunnel compares one connection between two hosts: to a workload through the tunnel, to one by plain routing,
-// and to a program in the host's own network.
+// BenchmarkTunnel compares one connection between two hosts: to a workload through the tunnel, to a program through
+// WireGuard alone, to the workload by plain routing, and to a program in the host's own network.
 func BenchmarkTunnel(b *testing.B) {
 	s := newSite(b, cluster.Options{Workers: []string{"alpha", "beta"}})
 	alpha := s.Alpha.Host
@@ -64,11 +66,14 @@ func BenchmarkTunnel(b *testing.B) {
 	web := s.run("web", "--host alpha --network dc")
 	fixture.Sh(s.t, s.Router, "ip route add 10.99.0.1 via "+addressOf(alpha))
 	hosttest.Start(b, alpha, "traffic", traffic)
+	s.Install(b, "./testenv/victims/wirepeer")
+	hosttest.Start(b, alpha, "wirepeer", "wirepeer", "1", addressOf(s.Beta.Host))
+	hosttest.Start(b, s.Beta.Host, "wirepeer", "wirepeer", "2", addressOf(alpha))
 	ways := []struct {
 		name string
 		from *host.Host
 		at   string
-	}{{"tunnel", s.Beta.Host, web}, {"routed", s.Client, web}, {"host", s.Client, s.door("alpha", 7000)}}
+	}{{"tunnel", s.Beta.Host, web}, {"wireguard", s.Beta.Host, "10.200.0.1:7000"}, {"routed", s.Client, web}, {"host", s.Client, s.door("alpha", 7000)}}
 	measured := map[string][]float64{}
 	for b.Loop() {
 		for _, w := range ways {
@@ -77,6 +82,11 @@ func BenchmarkTunnel(b *testing.B) {
 			measured[w.name+"-trip-µs"] = append(measured[w.name+"-trip-µs"], s.roundTrip(w.from, w.at))
 		}
 	}
+	var shares []float64
+	for i, alone := range measured["wireguard-Gbit/s"] {
+		shares = append(shares, 100*measured["tunnel-Gbit/s"][i]/alone)
+	}
+	sample.Print("tunnel of wireguard", "%", shares...)
 	for _, w := range ways {
 		sample.Print(w.name+"-Gbit/s", "Gbit/s", measured[w.name+"-Gbit/s"]...)
 		sample.Print(w.name+"-trip-µs", "µs", measured[w.name+"-trip-µs"]...)
@@ -85,14 +95,14 @@ func BenchmarkTunnel(b *testing.B) {
 }
 
 func (s *site) throughput(from *host.Host, at string) float64 {
-	const size = 2 << 30
 	c, err := ask(s.t.Context(), from, at, "download 0")
 	fixture.Check(s.t, err)
 	defer c.Close()
 	began := time.Now()
-	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(c, size), make([]byte, 256<<10))
-	fixture.Check(s.t, err)
-	return size * 8 / float64(time.Since(began).Nanoseconds())
+	fixture.Check(s.t, c.SetReadDeadline(began.Add(2*time.Second)))
+	size, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{c}, make([]byte, 256<<10))
+	fixture.Check(s.t, errs.Except(err, os.ErrDeadlineExceeded))
+	return float64(size) * 8 / float64(time.Since(began).Nanoseconds())
 }
 
 func (s *site) roundTrip(from *host.Host, at string) float64 {
@@ -100,7 +110,7 @@ func (s *site) roundTrip(from *host.Host, at string) float64 {
 	fixture.Check(s.t, err)
 	defer c.Close()
 	var all []float64
-	for b := []byte{0}; len(all) < 5000; {
+	for b := []byte{0}; len(all) < 1000; {
 		began := time.Now()
 		_, err := c.Write(b)
 		fixture.Check(s.t, err)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+
+	"drover/worker/internal/network/checksum"
 )
 
 const (
@@ -32,23 +34,9 @@ func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	const override = 0x20
 	allNodes := netip.MustParseAddr("ff02::1")
 	icmp := slices.Concat([]byte{136, 0, 0, 0, override, 0, 0, 0}, addr.AsSlice(), []byte{2, 1}, mac)
-	binary.BigEndian.PutUint16(icmp[2:], checksum(addr, allNodes, 58, icmp))
+	binary.BigEndian.PutUint16(icmp[2:], checksum.Of(addr, allNodes, 58, icmp))
 	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, addr.AsSlice(), allNodes.AsSlice())
 	return slices.Concat([]byte{0x33, 0x33, 0, 0, 0, 1}, mac, []byte{0x86, 0xdd}, ip, icmp)
-}
-
-// checksum computes the ICMPv6 or TCP checksum of an even-length message with the pseudo-header of RFC 8200, 8.1.
-// IPv4's gives the same sum.
-func checksum(from, to netip.Addr, protocol byte, message []byte) uint16 {
-	var sum uint32
-	all := slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, 0, 0, byte(len(message)), 0, 0, 0, protocol}, message)
-	for i := 0; i+1 < len(all); i += 2 {
-		sum += uint32(binary.BigEndian.Uint16(all[i:]))
-	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
 }
 
 // neighbourSolicitation returns a duplicate address detection frame for addr.
@@ -67,7 +55,7 @@ func question(mac net.HardwareAddr, from, about netip.Addr) []byte {
 	if !from.IsUnspecified() {
 		icmp = slices.Concat(icmp, []byte{1, 1}, mac) // the source's link-layer address
 	}
-	binary.BigEndian.PutUint16(icmp[2:], checksum(from, group, 58, icmp))
+	binary.BigEndian.PutUint16(icmp[2:], checksum.Of(from, group, 58, icmp))
 	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, from.AsSlice(), group.AsSlice())
 	return slices.Concat([]byte{0x33, 0x33, 0xff, a[13], a[14], a[15]}, mac, []byte{0x86, 0xdd}, ip, icmp)
 }

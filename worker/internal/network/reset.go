@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/wait"
+	"drover/worker/internal/network/checksum"
 )
 
 // A peer answers a repeated handshake with its real sequence numbers, once in 500 ms for each connection
@@ -131,6 +132,6 @@ func handshake(c image.Connection) []byte {
 	b = binary.BigEndian.AppendUint32(b, rand.Uint32())
 	b = binary.BigEndian.AppendUint32(b, rand.Uint32())
 	b = append(b, words<<4, flags, 0xff, 0xff, 0, 0, 0, 0)
-	binary.BigEndian.PutUint16(b[16:], checksum(c.Local.Addr(), c.Peer.Addr(), unix.IPPROTO_TCP, b))
+	binary.BigEndian.PutUint16(b[16:], checksum.Of(c.Local.Addr(), c.Peer.Addr(), unix.IPPROTO_TCP, b))
 	return b
 }

@@ -11,7 +11,7 @@
 // The namespace has no other link. No route or firewall rule that goes missing can therefore send a packet in the
 // clear, only peers can reach VXLAN's port, and the host's firewall sees nothing between the two layers.
 //
-// The link is the kernel's if that has WireGuard. Otherwise it is a tun device, served by a process that outlives the
+// The link is the kernel's if that has WireGuard. Otherwise it is a tap device, served by a process that outlives the
 // worker (serve.go). Both speak the same protocol, and are configured through wgctrl. The private key of the link is in
 // Keys.
 package wireguard

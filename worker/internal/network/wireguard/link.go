@@ -17,6 +17,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/wireguard/tap"
 )
 
 // LinkName is the name of the WireGuard link in its namespace.
@@ -52,7 +53,7 @@ func Available() error {
 	if _, err := netlink.GenlFamilyGet("wireguard"); err == nil {
 		return nil
 	}
-	f, err := os.OpenFile(tunDevice, os.O_RDWR, 0)
+	f, err := os.OpenFile(tap.Path, os.O_RDWR, 0)
 	if err != nil {
 		return unavailable(err)
 	}

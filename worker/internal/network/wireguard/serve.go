@@ -10,13 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
 	"golang.zx2c4.com/wireguard/device"
+
+	"drover/worker/internal/network/wireguard/tap"
 )
 
 // Command is the argument after `drover keeper` that runs Main.
 const Command = "tunnel"
 
-// tunFD is the descriptor on which Main gets the tun device.
-const tunFD = 3
+// linkFD is the descriptor on which Main gets the tap device.
+const linkFD = 3
 
 // Main serves the link until it is removed, and returns an exit code. Its argument is the link's MTU.
 func Main(args []string) int {
@@ -35,7 +37,7 @@ func serve(args []string) error {
 	if err != nil {
 		return err
 	}
-	link, err := openBatchedTun(tunFD, mtu)
+	link, err := tap.Open(linkFD, mtu)
 	if err != nil {
 		return err
 	}

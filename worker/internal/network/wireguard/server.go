@@ -10,42 +10,39 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/wireguard/tap"
 )
 
 // This file is the worker's side of the process that serves the link if the kernel has no WireGuard.
 
 const (
-	tunDevice = "/dev/net/tun"
 	// controlSocket is where wgctrl and wg(8) look for a link that a process serves.
 	controlSocket = "/var/run/wireguard/" + LinkName + ".sock"
 	// serverWithin bounds the start and the end of that process.
 	serverWithin = 20 * time.Second
-	// queueLength is how many packets wait for the process. VXLAN cuts one write of a TCP socket into some fifty.
-	queueLength = 10_000
 )
 
-// startServer makes the link as a tun device, and starts the process that serves it.
+// startServer makes the link as a tap device, and starts the process that serves it.
 func (l *Link) startServer(mtu int) error {
-	var tun *os.File
+	var link *os.File
 	err := network.Within(l.NetNS, func() (err error) {
-		tun, err = openTun()
+		link, err = tap.Create(LinkName)
 		return err
 	})
 	if err != nil {
 		return unavailable(err)
 	}
-	defer tun.Close()
+	defer link.Close()
 	if err := os.MkdirAll(filepath.Dir(controlSocket), 0o755); err != nil {
 		return err
 	}
 	cmd := exec.Command("/proc/self/exe", "keeper", Command, strconv.Itoa(mtu))
-	cmd.ExtraFiles = []*os.File{tun}
+	cmd.ExtraFiles = []*os.File{link}
 	if err := l.Start(cmd); err != nil {
 		return errs.New(errs.Failed, "start the tunnel's process: %w", err)
 	}
@@ -56,28 +53,6 @@ func (l *Link) startServer(mtu int) error {
 		return errs.New(errs.Failed, "the tunnel's process has not opened %s", controlSocket)
 	}
 	return nil
-}
-
-// openTun makes the link in the caller's namespace. It lasts until the file is closed everywhere.
-func openTun() (*os.File, error) {
-	fd, err := unix.Open(tunDevice, unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", tunDevice, err)
-	}
-	tun := os.NewFile(uintptr(fd), tunDevice)
-	request, err := unix.NewIfreq(LinkName)
-	if err == nil {
-		request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request)
-	}
-	if err == nil {
-		err = netlink.LinkSetTxQLen(&netlink.Device{Name: LinkName}, queueLength)
-	}
-	if err != nil {
-		tun.Close()
-		return nil, err
-	}
-	return tun, nil
 }
 
 // serverPid returns the process that serves the link, or 0.
