@@ -85,7 +85,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
-	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report)
+	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report, l.networks.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
 	l.operations = operation.New(ctx, c.API(), operationsLeader{n, l})
 	l.calls = newService(c, l)

@@ -109,6 +109,15 @@ func (s service) Exec(ctx context.Context, name string, req workerapi.ExecReques
 	return execs.Open(ctx, s.node, s.fleet, name, req)
 }
 
+// RemoveHost returns when the other hosts have closed the tunnel to the removed one.
+func (s service) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
+	removal, err := s.lifecycle.RemoveHost(ctx, name, o)
+	if err == nil {
+		s.networks.Await(ctx)
+	}
+	return removal, err
+}
+
 func (s service) RemoveCoordinator(ctx context.Context, name string) (api.ClusterStatus, error) {
 	return s.Members.RemoveCoordinator(ctx, name, s.own.Cluster)
 }

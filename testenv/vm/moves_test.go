@@ -120,5 +120,20 @@ func aConnectionFollowsInAClusterNetwork(t *testing.T, s *site) {
 		s.move(t, "web", to)
 		echo("on " + to)
 	}
+	s.Do(t, "cluster", "rotate-keys", "--networks")
+	echo("with new keys")
+	const link = "nsenter --net=/run/drover/netns/network.tunnel ip -d link show drover-wg; pgrep -af '^drover keeper tunnel' || true"
+	if said := fixture.Sh(t, s.Beta.Host, link); !strings.Contains(said, "wireguard") || strings.Contains(said, "keeper") {
+		t.Errorf("the tunnel is not the kernel's WireGuard: %s", said)
+	}
+	through := fixture.Dial(t, s.Beta.Host, inner)
+	fmt.Fprintln(through, "echo")
+	for _, encryption := range []string{"on", "off", "on"} {
+		s.Do(t, "network", "encryption", encryption)
+		if readable := fixture.ReadableOnTheWire(t, s.Beta.Host, through); readable != (encryption == "off") {
+			t.Errorf("with the encryption %s, the traffic can be read on the wire: %v", encryption, readable)
+		}
+		echo("with the encryption " + encryption)
+	}
 	s.Do(t, "rm", "web", "--force")
 }

@@ -140,7 +140,11 @@ const followWithin = 3 * time.Second
 // hosts in except.
 func (ns *Networks) Await(ctx context.Context, except ...string) (late []string) {
 	var now routes.Version
-	ns.node.Read(func(s *record.State) { now = s.RoutesVersion() })
+	var used bool
+	ns.node.Read(func(s *record.State) { now, used = s.RoutesVersion(), len(s.Routing.Networks) > 0 })
+	if !used {
+		return nil
+	}
 	return await(ctx, followWithin, func() []string {
 		return slices.DeleteFunc(ns.behind(&now), func(h string) bool { return slices.Contains(except, h) })
 	})

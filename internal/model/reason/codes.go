@@ -57,6 +57,7 @@ const (
 	ServerElsewhere    = "server-elsewhere"
 	MountPending       = "mount-pending"
 	NetworkOverlaps    = "network-overlaps"
+	NetworkPlain       = "network-plain"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"
 	StartFilesDiffer   = "start-files-differ"
@@ -200,6 +201,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{ServerElsewhere, "A service tries to reach a local server that is on another host."},
 	{MountPending, "A service's data lies where its host is set up to mount a file system, which will hide it."},
 	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},
+	{NetworkPlain, "Networks of an earlier release are not encrypted yet, because a host cannot follow."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
 	{WorkloadStopped, "All processes of the service are stopped, and can be continued."},
 	{StartFilesDiffer, "A service's code, settings or certificates have not come along, so a restart would read others."},

@@ -46,8 +46,9 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 			t.Errorf("iptables shows: %s", rules)
 		}
 	})
-	t.Run("a machine that is no member cannot use the tunnel", func(t *testing.T) {
+	t.Run("a machine that is no member cannot use a plain tunnel", func(t *testing.T) {
 		s := s.with(t)
+		s.drover("network encryption off")
 		s.reach(alpha, web)
 		mac := strings.Fields(fixture.Sh(t, beta, "ip -br link show drover-vx"))[2]
 		fixture.Sh(t, s.Client, "ip link add vx type vxlan id 7203 dstport 4789 remote "+addressOf(beta)+"; ip link set vx up; ip addr add 198.19.9.9/32 dev vx;"+
@@ -95,7 +96,7 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 				"run x --network inner --publish 7000 -- true":      "service web",
 				"run x --network inner --publish 7202 -- true":      "the cluster uses it",
 			},
-			errs.Refused: {"network add other 10.89.0.0/16 --mtu 9000": "1450"},
+			errs.Refused: {"network add other 10.89.0.0/16 --mtu 9000": "1390"},
 		} {
 			for line, text := range lines {
 				s.refused(kind, line, text)

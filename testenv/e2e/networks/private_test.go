@@ -185,7 +185,8 @@ func TestRoutesComeBack(t *testing.T) {
 		s.drover("rm network/six")
 		for _, m := range s.Workers {
 			hosttest.Eventually(t, "nothing of the network is left on "+m.Name, func() bool {
-				return fixture.Sh(t, m.Host, "(ip -o link; ip route show table all; ip rule; ip -6 rule; nft list tables) | grep -E 'drover-|10.88|198.19|proto 203' || true") == ""
+				return fixture.Sh(t, m.Host, "(ip -o link; ip route show table all; ip rule; ip -6 rule; nft list tables; ps -eo args | grep -v testhost; ls /run/drover/netns /run/wireguard) |"+
+					"grep -E '[d]rover-|10[.]88|198[.]19|proto [2]03|keeper [t]unnel|network[.]tunnel' || true") == ""
 			})
 		}
 	})

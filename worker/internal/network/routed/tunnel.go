@@ -72,7 +72,6 @@ func (r *Router) makeTunnelLocked(h *netlink.Handle, number int) (tunnel, error)
 		want.MTU = mtuOf(r.view.Networks)
 		if t.isEncrypted() {
 			want.Port = carriedPort
-			want.UDPCSum = false // WireGuard verifies each packet, and package tap counts on this
 		} else if r.end.link != "" || r.end.at.Addr().Is6() {
 			want.SrcAddr = r.end.at.Addr().AsSlice()
 		}

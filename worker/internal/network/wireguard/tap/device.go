@@ -31,8 +31,8 @@ const (
 	framing = virtioSize + ethernetSize
 )
 
-// TUN_F_UDP_TUNNEL_GSO and VIRTIO_NET_HDR_GSO_UDP_TUNNEL_IPV4.
-const offloadTunnels, inTunnel = 0x80, 0x20
+// TUN_F_UDP_TUNNEL_GSO with TUN_F_UDP_TUNNEL_GSO_CSUM, and VIRTIO_NET_HDR_GSO_UDP_TUNNEL_IPV4.
+const offloadTunnels, inTunnel = 0x80 | 0x100, 0x20
 
 // queueLength is how many packets wait for the reader. Without offloads, one write of a TCP socket makes some fifty.
 const queueLength = 5000

@@ -69,6 +69,7 @@ func (s segment) sum() uint16 { return checksum.Add(s.pseudoSum(len(s.b)), s.b[s
 func (s segment) resize(size, advance int) {
 	resizeIPv4(s.b[:udpAt], size, advance)
 	be.PutUint16(s.b[udpAt+udpLength:], uint16(size-udpAt))
+	be.PutUint16(s.b[udpAt+udpChecksum:], 0) // none: WireGuard verifies each packet
 	if s.is6() {
 		be.PutUint16(s.b[innerAt+ipv6Length:], uint16(size-innerAt-ipv6Size))
 	} else {
@@ -108,7 +109,7 @@ func (s segment) split(to []byte, n, each int) (size int, isLast bool) {
 // joinable returns a packet as a segment, if it is ordinary data of a stream, and intact. The kernel does not verify the
 // checksums of what join makes.
 func joinable(b []byte) (s segment, ok bool) {
-	if len(b) < innerAt+ipv4Size+tcpSize || !isWholeIPv4(b, unix.IPPROTO_UDP) || be.Uint16(b[udpAt+udpChecksum:]) != 0 {
+	if len(b) < innerAt+ipv4Size+tcpSize || !isWholeIPv4(b, unix.IPPROTO_UDP) {
 		return s, false
 	}
 	switch inner := b[innerAt:]; be.Uint16(b[etherTypeAt:]) {
@@ -135,7 +136,7 @@ func (s segment) constant(to *[maxHeaders]byte) []byte {
 	zero := func(at, size int) { clear(h[at : at+size]) }
 	zero(ipv4Length, 4) // and the ID
 	zero(ipv4Checksum, 2)
-	zero(udpAt+udpLength, 2)
+	zero(udpAt+udpLength, 4) // and the checksum
 	if s.is6() {
 		zero(innerAt+ipv6Length, 2)
 	} else {
