@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -12,9 +13,6 @@ import (
 	"drover/internal/protocol"
 	"drover/internal/wait"
 )
-
-// A host that misses a change of the encryption or of the keys is cut off from the others. So each change waits until
-// all hosts answer.
 
 // SetEncryption implements api.Calls.
 func (ns *Networks) SetEncryption(ctx context.Context, e routes.Encryption) error {
@@ -28,7 +26,7 @@ func (ns *Networks) SetEncryption(ctx context.Context, e routes.Encryption) erro
 	var err error
 	ns.node.Read(func(s *record.State) {
 		if same = s.Routing.Tunnel.Encryption == e; !same {
-			err = ns.obstacle(s, e)
+			err = obstacle(s, ns.heard, e)
 		}
 	})
 	if err == nil && !same {
@@ -54,7 +52,7 @@ func (ns *Networks) RotateTunnelKeys(ctx context.Context) (hosts []string, err e
 		for _, h := range inTunnel(s) {
 			hosts = append(hosts, h.Name)
 		}
-		err = ns.allAnswer(s)
+		err = allAnswer(s, ns.heard)
 	})
 	if err == nil {
 		err = ns.node.Record(ctx, record.TunnelKeysRotate{})
@@ -97,59 +95,9 @@ func (ns *Networks) awaitAll(ctx context.Context, late func() []string) error {
 	return nil
 }
 
-// inTunnel returns the hosts that are an end of the tunnel now, by name.
-func inTunnel(s *record.State) (hosts []record.Host) {
-	for _, h := range base.Sorted(s.Hosts) {
-		if h.Tunnel.Number != 0 && len(s.Routing.Networks) > 0 {
-			hosts = append(hosts, h)
-		}
-	}
-	return hosts
-}
-
-func (ns *Networks) allAnswer(s *record.State) error {
-	for _, h := range inTunnel(s) {
-		if ns.fleet.Silent(h.Name, time.Now()) {
-			return errs.New(errs.Conflict, "host %s does not answer, and would be cut off from the networks", h.Name).
-				WithNext("start its worker; if the host is gone: drover rm host/%s", h.Name)
-		}
-	}
-	return nil
-}
-
-// obstacle says why the tunnel's encryption cannot be changed now.
-func (ns *Networks) obstacle(s *record.State, to routes.Encryption) error {
-	if s.Level() <= protocol.Previous {
-		return base.UpgradeUnfinished("an encrypted tunnel")
-	}
-	if err := ns.allAnswer(s); err != nil {
-		return err
-	}
-	for _, h := range inTunnel(s) {
-		if to == routes.Encrypted && (h.Tunnel.Key.IsZero() || ns.fleet.Report(h.Name).Facts.Tunnel.Key.IsZero()) {
-			return errs.New(errs.Conflict, "host %s has reported no key for the tunnel", h.Name).
-				WithNext("if that lasts, its kernel has neither WireGuard nor tun devices: run modprobe wireguard there")
-		}
-	}
-	for _, m := range base.Sorted(s.Migrations) {
-		if !m.Phase.Final() && s.Workloads[m.Workload].Spec.Network != "" { // the packets that it diverts would be lost
-			return errs.New(errs.Conflict, "service %s is moving", m.Workload).WithNext("wait for that: drover watch %s", m.Workload)
-		}
-	}
-	return nil
-}
-
-// isPending reports whether the cluster has networks that wait to be encrypted.
-func isPending(s *record.State) bool {
-	return s.Routing.Tunnel.Encryption == routes.Pending && len(s.Routing.Networks) > 0
-}
-
-// whyPending says what the encryption of the networks waits for, or returns nil.
-func (ns *Networks) whyPending(s *record.State) error {
-	if !isPending(s) {
-		return nil
-	}
-	return ns.obstacle(s, routes.Encrypted)
+// heard implements hearing.
+func (ns *Networks) heard(host string) (said routes.Report, answers bool) {
+	return ns.fleet.Report(host).Facts.Tunnel, !ns.fleet.Silent(host, time.Now())
 }
 
 // changeOverPoll is how often the leader looks whether it can encrypt the tunnel.
@@ -160,7 +108,7 @@ func (ns *Networks) ChangeOver(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, changeOverPoll) {
 		var due, over bool
 		ns.node.Read(func(s *record.State) {
-			due = isPending(s) && ns.whyPending(s) == nil
+			due = isPending(s) && whyPending(s, ns.heard) == nil
 			over = !isPending(s) && s.Level() > protocol.Previous // later networks are encrypted from their start
 		})
 		if over {
@@ -173,4 +121,9 @@ func (ns *Networks) ChangeOver(ctx context.Context) {
 			ns.node.Log.Info("the tunnel could not be encrypted yet", "error", err)
 		}
 	}
+}
+
+// Report adds to a cluster's status why its networks are not encrypted, unless an admin has chosen that.
+func (ns *Networks) Report(st *api.ClusterStatus) {
+	ns.node.Read(func(s *record.State) { st.Reasons = append(st.Reasons, plainReasons(s, ns.heard)...) })
 }

@@ -44,7 +44,7 @@ func (ns *Networks) List(ctx context.Context) (all []api.Network, err error) {
 			}
 		}
 		encrypted, waits := s.Routing.Tunnel.Encryption == routes.Encrypted, ""
-		if why := ns.whyPending(s); why != nil {
+		if why := whyPending(s, ns.heard); why != nil {
 			waits = why.Error()
 		}
 		for _, n := range s.Routing.Networks {

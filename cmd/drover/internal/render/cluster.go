@@ -53,11 +53,10 @@ func (v Cluster) olderRelease(c api.CoordinatorState) string {
 	return ", runs " + number
 }
 
-// fleet says which hosts are silent, which workloads are lost or unknown, which backups have failed, and why the networks
-// are not encrypted.
+// fleet says which hosts are silent, which workloads are lost or unknown, and which backups have failed.
 func (v Cluster) fleet(w io.Writer) {
 	for _, why := range v.Reasons {
-		if slices.Contains([]string{reason.HostSilent, reason.WorkloadLost, reason.TreesUnknown, reason.RecordBehind, reason.BackupFailed, reason.NetworkPlain}, why.Code) {
+		if slices.Contains([]string{reason.HostSilent, reason.WorkloadLost, reason.TreesUnknown, reason.RecordBehind, reason.BackupFailed}, why.Code) {
 			fmt.Fprintln(w)
 			Because(w, []reason.Reason{why})
 		}

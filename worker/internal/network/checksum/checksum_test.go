@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 func TestTheSumIsThatOfTheWordsOneByOne(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		start := rapid.Uint16().Draw(t, "start")
 		b := rapid.SliceOfN(rapid.SampledFrom([]byte{0, 1, 0x7a, 0xff, 0xff}), 0, 200).Draw(t, "bytes")
 		want := uint32(start)

@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 // largeSegment returns a segment as the kernel hands it over, except for its checksum.
@@ -38,7 +40,7 @@ func partsOf(large segment, each int) (packets [][]byte) {
 }
 
 func TestTheJoinedPartsOfASegmentAreThatSegment(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		data := rapid.SliceOfN(rapid.Byte(), 1, 500).Draw(t, "data")
 		large := largeSegment(rapid.Bool().Draw(t, "IPv6"), rapid.Uint32().Draw(t, "sequence"), ack|psh, data)
 		packets := partsOf(large, rapid.IntRange(1, 200).Draw(t, "each"))
