@@ -117,7 +117,7 @@ func (v encryptionView) WriteText(w io.Writer) {
 	if v.Encrypted {
 		fmt.Fprintln(w, "the networks are encrypted")
 	} else {
-		fmt.Fprintln(w, "the networks are not encrypted; drover network encryption on changes that")
+		fmt.Fprintln(w, "the networks are not encrypted; to change that: drover network encryption on")
 	}
 }
 

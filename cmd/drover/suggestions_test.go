@@ -208,6 +208,7 @@ func (s suggestion) length(words []string) (n int) {
 			return len(words)
 		case isFlag && flag != nil && flag.NoOptDefVal == "":
 			n = min(n+1, len(words)-1)
+		case n == 0 && slices.Contains(strings.Split(strings.TrimPrefix(s.cmd.Use, s.cmd.Name()+" "), "|"), words[n]): // one of its fixed words
 		case !strings.HasPrefix(words[n], "-") && !operand.MatchString(words[n]):
 			return n
 		}
