@@ -17,7 +17,7 @@ func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 	var owner *netlink.Conn
 	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
 		owner = c
-		return nil
+		return LargeBuffers(c)
 	}))
 	if err != nil {
 		return nil, nil, err

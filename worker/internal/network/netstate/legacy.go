@@ -13,8 +13,8 @@ import (
 	"drover/internal/linux/rawnl"
 )
 
-// legacyTable is a table of iptables-legacy, which the kernel gives and takes as a whole.
-type legacyTable struct {
+// LegacyTable is a table of iptables-legacy, which the kernel gives and takes as a whole.
+type LegacyTable struct {
 	Family  int    `json:"family"`
 	Info    []byte `json:"info"` // struct ipt_getinfo
 	Entries []byte `json:"entries"`
@@ -43,13 +43,20 @@ func legacyNames(kind string) []string {
 	return strings.Fields(string(b))
 }
 
+// LegacyTables returns the tables of iptables-legacy in the calling thread's network.
+func LegacyTables() ([]LegacyTable, error) {
+	var s State
+	err := s.readLegacy()
+	return s.Legacy, err
+}
+
 func (s *State) readLegacy() error {
 	for _, name := range legacyNames("arp") {
 		s.stuck("table %s of arptables-legacy", name)
 	}
 	for i, kind := range []string{"ip", "ip6"} {
 		for _, name := range legacyNames(kind) {
-			t := legacyTable{Family: []int{unix.AF_INET, unix.AF_INET6}[i]}
+			t := LegacyTable{Family: []int{unix.AF_INET, unix.AF_INET6}[i]}
 			err := t.withSocket(func(option legacyOption) (err error) {
 				if t.Info, err = legacyInfo(option, []byte(name)); err != nil {
 					return err
@@ -70,7 +77,7 @@ func (s *State) readLegacy() error {
 // legacyOption gets or sets a socket option of iptables.
 type legacyOption func(call uintptr, name int, value []byte) error
 
-func (t legacyTable) withSocket(f func(legacyOption) error) error {
+func (t LegacyTable) withSocket(f func(legacyOption) error) error {
 	fd, err := unix.Socket(t.Family, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {
 		return err
@@ -99,7 +106,7 @@ func legacyInfo(option legacyOption, name []byte) ([]byte, error) {
 	return info, option(unix.SYS_GETSOCKOPT, legacyGetInfo, info)
 }
 
-func setLegacy(all []legacyTable) error {
+func setLegacy(all []LegacyTable) error {
 	for _, t := range all {
 		info, _ := rawnl.Split(t.Info, sizeofInfo)
 		err := t.withSocket(func(option legacyOption) error {

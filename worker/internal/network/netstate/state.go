@@ -31,7 +31,7 @@ type State struct {
 	// Routing has the bodies of the messages that add addresses, routes, rules and neighbours, by the name of their list.
 	Routing  map[string][][]byte `json:"routing,omitempty"`
 	NFTables []message           `json:"nftables,omitempty"`
-	Legacy   []legacyTable       `json:"iptables,omitempty"`
+	Legacy   []LegacyTable       `json:"iptables,omitempty"`
 	Flows    [][]byte            `json:"flows,omitempty"`
 
 	// Stuck describes the things in the namespace that cannot be copied to another host.

@@ -169,7 +169,7 @@ func (l *link) deliver(p packet) (err error) {
 		return l.write(f)
 	}
 	if l.tap == nil {
-		if l.tap, err = openTap(l); err != nil {
+		if l.tap, err = network.OpenTap(l.NetNS, l.index, l.mac); err != nil {
 			return errors.Join(errStuck, err)
 		}
 	}
