@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/network/wireguard"
 	"drover/worker/internal/upgrade"
+	"drover/worker/internal/workloads/access"
 )
 
 type (
@@ -52,6 +53,9 @@ func Helper(args []string) (code int, ran bool) {
 	}
 	if len(args) > 1 && args[1] == "keeper" {
 		return keeper.Main(args[2:]), true
+	}
+	if len(args) == 2 && args[1] == access.HelperName {
+		return access.Main(), true
 	}
 	return 0, false
 }

@@ -59,6 +59,7 @@ func (i Inventory) ForCold() Inventory {
 		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container,
 		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated, Installed: i.Installed, Packages: i.Packages, Links: i.Links, Access: i.Access,
 		UnitOutline: UnitOutline{SetBy: i.UnitOutline.SetBy}, Members: i.Members, Local: i.Local, Servers: i.Servers,
+		Firewall: i.Firewall, KeepsOut: i.KeepsOut,
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
 	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })

@@ -101,6 +101,9 @@ type Inventory struct {
 	Access VolumeAccess `json:"access,omitzero"`
 	// Servers are those of its own host that it has connected to.
 	Servers []LocalServer `json:"local_servers,omitempty"`
+	// Firewall says who can reach the tree, as a firewall.Access in JSON. KeepsOut says that this is not everybody.
+	Firewall []byte `json:"firewall,omitempty"`
+	KeepsOut bool   `json:"keeps_out,omitempty"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty"`

@@ -26,6 +26,7 @@ func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	for i := range hb.Workloads {
 		hb.Workloads[i].KeptUntil = time.Time{}
 		hb.Workloads[i].Spec.Accepted = nil
+		hb.Workloads[i].Closed = nil
 		if said := hb.Workloads[i].Points; said != nil {
 			hb.Workloads[i].Points = new(*said)
 			hb.Workloads[i].Points.Missed = 0

@@ -53,6 +53,10 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		for _, job := range st.Jobs[:min(len(st.Jobs), maxProblems)] {
 			hb.Workloads[i].Jobs = append(hb.Workloads[i].Jobs, base.Short(job))
 		}
+		hb.Workloads[i].Closed = nil
+		for _, c := range st.Closed[:min(len(st.Closed), maxProblems)] {
+			hb.Workloads[i].Closed = append(hb.Workloads[i].Closed, workload.ClosedPort{Port: base.Short(c.Port), To: base.Short(c.To)})
+		}
 		if p := st.Project; p != nil {
 			hb.Workloads[i].Project = &workload.Project{Name: base.Short(p.Name), Grew: p.Grew, Done: p.Done}
 			hb.Workloads[i].Project.After = slices.DeleteFunc(slices.Clone(p.After[:min(len(p.After), api.MaxSet)]), func(name string) bool { return !known(name) })

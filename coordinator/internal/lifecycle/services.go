@@ -266,7 +266,8 @@ func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, e
 		}
 		return w, nil, err.WithNext("drover rm %s --host %s", name, left.Host)
 	}
-	return w, host, nil
+	st, _ := l.fleet.Status(w.Owner, name)
+	return w, host, checkClosedPorts(w, st.Closed)
 }
 
 // release is Release. It calls then when the owner has let go of the workload, and the record still has it.

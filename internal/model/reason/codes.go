@@ -194,7 +194,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
 	{OwnCopy, "A host would start the unit of another host's service at boot, on data of its own."},
 	{DataUndecided, "A host with a protected service has data that no service claims and that is too large to come along unasked, so restore points lack it."},
-	{ArrivalFaulty, "After a move or a recovery, a service does not serve one of its ports, is not supervised, or has a socket or job that is off."},
+	{ArrivalFaulty, "After a move or a recovery, a service does not serve one of its ports, is not supervised, has a socket or job that is off, or is behind a firewall that shuts its clients out."},
 	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
 	{KeeperTooOld, "A service has a keeper from before 0.4.0, so it gets no live move, checkpoint or new restore point until it restarts."},
 	{VolumeMissing, "The directory with a service's data is not in its place, so the service must not start."},

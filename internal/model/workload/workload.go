@@ -216,6 +216,8 @@ type Status struct {
 	Stale []string `json:"stale,omitempty"`
 	// Jobs names the jobs that follow the workload.
 	Jobs []string `json:"jobs,omitempty"`
+	// Closed lists the ports that drover keeps closed for it.
+	Closed []ClosedPort `json:"closed,omitempty"`
 	// Project is set for a container of a compose project.
 	Project *Project `json:"project,omitempty"`
 	// Notes are the host's findings about a workload that it has just started.

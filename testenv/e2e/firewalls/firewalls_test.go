@@ -47,7 +47,7 @@ func testMoves(t *testing.T, f firewall) {
 	c := fixture.New(t, cluster.Options{Systemd: true, WithOn: map[string][]string{"alpha": {f.name}, "beta": {f.name}}})
 	c.AddClient(t, clientIP+"/24")
 	c.Install(t, "./testenv/victims/traffic")
-	manual := hosttest.Commands(t, "network.md", f.name)
+	manual := hosttest.Commands(t, "firewalls.md", f.name)
 	ports, forwarding := manual[0], manual[1]
 	for _, m := range c.Workers {
 		hosttest.Shell(t, m.Host, units+"\n"+f.openServices+"\n"+ports)

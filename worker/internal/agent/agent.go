@@ -50,10 +50,11 @@ type Agent struct {
 	log          *slog.Logger
 	workloads    Workloads
 	doctor       Doctor
-	attached     session.Attached           // nil if Config.Parts has the workloads
-	jobs         *attached.Controller       // likewise
-	local        *local.Controller          // likewise
-	oldData      func() []workerapi.OldData // nil if Config.Parts has the workloads
+	sameClients  func(context.Context, workerapi.Inventory) error // nil if Config.Parts has the workloads
+	attached     session.Attached                                 // nil if Config.Parts has the workloads
+	jobs         *attached.Controller                             // likewise
+	local        *local.Controller                                // likewise
+	oldData      func() []workerapi.OldData                       // nil if Config.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool
 	certs        *linkserver.Renewal
@@ -159,7 +160,7 @@ func (a *Agent) wire() {
 	a.certs = &linkserver.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
 		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
-		Dial: a.dial, Attached: a.attached, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
+		Dial: a.dial, Attached: a.attached, SameClients: a.sameClients, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 		Tracker: a.tracker, MemoryFree: a.memoryFree, MemoryLimit: a.cfg.MemoryLimit, Log: a.log,
 		Stores: hostmem.Stores{
 			Memory: a.cfg.StoreMemory, Keep: a.cfg.KeepStore, Spill: a.cfg.StoreSpill, SpillFree: func() (int64, error) { return diskFree(a.cfg.StoreSpill) },

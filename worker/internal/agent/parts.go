@@ -38,6 +38,7 @@ func (a *Agent) makeParts() error {
 	var attached doctor.Attached
 	finder := &peers.Finder{}
 	var local doctor.Local
+	var firewall doctor.Firewall
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
@@ -60,13 +61,14 @@ func (a *Agent) makeParts() error {
 		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
 		a.oldData, a.local, local = h.OldData, h.Local(), h.Local()
 		finder.Memory = h.Servers()
+		firewall, a.sameClients = h.Access(), h.Access().SameClients
 	}
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor
 	if a.doctor == nil {
 		a.doctor = ownDoctor{doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: finder, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
-			Tunnel: a.router, Attached: attached, Local: local,
+			Tunnel: a.router, Attached: attached, Local: local, Firewall: firewall,
 		}}
 	}
 	return nil

@@ -36,6 +36,8 @@ type Doctor struct {
 	Attached Attached
 	// Local checks the local files. It may be nil.
 	Local Local
+	// Firewall compares who can reach a workload. It may be nil.
+	Firewall Firewall
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -87,6 +89,9 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	if err == nil {
 		err = d.inspectLocal(ctx, in.tree, w)
 	}
+	if err == nil {
+		err = d.inspectFirewall(ctx, in.tree)
+	}
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
@@ -127,9 +132,13 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if err != nil {
 		return nil, err
 	}
+	reached, err := d.checkFirewall(ctx, inv)
+	if err != nil {
+		return nil, err
+	}
 	found, err := d.checkTarget(ctx, inv, dst)
 	found = withoutDecisions(append(found, attached...), base.Differs, comes)
-	return workerapi.Decide(slices.Concat(found, local, coming), inv.Spec), err
+	return workerapi.Decide(slices.Concat(found, local, coming, reached), inv.Spec), err
 }
 
 // host returns this host's workloads and the facts about the host itself.

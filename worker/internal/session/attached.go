@@ -68,13 +68,18 @@ func (f *fileSender) onAttachedChannel(ctx context.Context, send func(io.ReadWri
 }
 
 // handOverIsDue reports whether handOver has anything to do before the freeze.
-func (f *fileSender) handOverIsDue() bool {
+func (f *fileSender) handOverIsDue() bool { return f.attachedAreDue() || f.firewallIsDue() }
+
+func (f *fileSender) attachedAreDue() bool {
 	return !f.attachedAt.IsZero() && (time.Since(f.attachedAt) > attachedHolds || len(f.s.host.cfg.Attached.Jobs(f.s.req.Spec.Name)) > 0)
 }
 
 // handOver switches the workload's jobs off, waits for those that run, and sends them and the start files for the last
-// time before the pause. It calls waits before it waits for a job.
+// time before the pause. It calls waits before it waits for a job. Once that is done, it checks the firewall.
 func (f *fileSender) handOver(ctx context.Context, waits func()) error {
+	if !f.attachedAreDue() {
+		return f.checkFirewall(ctx)
+	}
 	began := time.Now().UTC()
 	err := f.s.host.cfg.Attached.PauseJobs(ctx, f.s.req.Spec.Name, f.s.req.Migration, func(note string) {
 		waits()

@@ -36,6 +36,8 @@ type Config struct {
 	Journal *journal.Journal
 	// Attached is nil on a host that moves no start files and jobs.
 	Attached Attached
+	// SameClients fails if the firewall no longer does what an inventory says. It may be nil.
+	SameClients func(context.Context, workerapi.Inventory) error
 	// Dial opens a channel (link.ChannelPages, link.ChannelFiles) to another worker. permit is the transfer certificate
 	// (OpenRequest.Permit), bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)

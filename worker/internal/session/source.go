@@ -166,6 +166,7 @@ func (s *source) work(ctx context.Context) error {
 		return err
 	}
 	defer func() { s.files.startFiles = nil }() // ended sessions are kept, and these may be megabytes
+	s.files.watchFirewall()
 	if err := s.files.sendAttached(ctx); err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ type fileSender struct {
 	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
 	// attachedAt is when the start files were sent. It is zero if they need not be sent again before the pause.
 	attachedAt time.Time
+	firewallAt time.Time           // when the rounds began; zero once the firewall needs no check
 	startFiles tree.SentStartFiles // nil if none were sent
 }
 

@@ -42,6 +42,8 @@ type Subject struct {
 	Attached func(context.Context) (json.RawMessage, error)
 	// Servers returns the local servers that it has connected to. It may be nil.
 	Servers func() []workerapi.LocalServer
+	// Firewall returns who can reach it, given its container if it is one. It may be nil.
+	Firewall func(context.Context, *workerapi.Container) (json.RawMessage, error)
 	// Local picks the host's files that go with it besides. It may be nil.
 	Local LocalFiles
 }

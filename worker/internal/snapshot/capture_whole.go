@@ -89,6 +89,19 @@ func (c *capture) describePaths(ctx context.Context) (err error) {
 	return err
 }
 
+// describeFirewall adds to a manifest who can reach the tree.
+func (c *capture) describeFirewall(ctx context.Context, m *Manifest) (err error) {
+	if c.Firewall == nil {
+		return nil
+	}
+	var container *workerapi.Container
+	if saved := m.Setup.Container; saved != nil {
+		container = &saved.Needs
+	}
+	m.Firewall, err = c.Firewall(ctx, container)
+	return err
+}
+
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !r.Spec.IsContainer() {
@@ -110,6 +123,9 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	m.Links, m.Access = c.whole.links, c.whole.access
 	if c.Servers != nil {
 		m.Servers = c.Servers()
+	}
+	if err := c.describeFirewall(ctx, m); err != nil {
+		return err
 	}
 	m.Ports, _ = probe.ServedBy(append([]int{c.Record.Pid}, c.Record.Pids()...)) // a tree that has just ended has none
 	if c.filesOnly {

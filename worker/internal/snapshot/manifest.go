@@ -78,6 +78,8 @@ type Manifest struct {
 	Access workerapi.VolumeAccess `json:"access,omitzero"`
 	// Servers are those of its own host that it has connected to.
 	Servers []workerapi.LocalServer `json:"local_servers,omitempty"`
+	// Firewall says who could reach it; see package workloads/access.
+	Firewall json.RawMessage `json:"firewall,omitempty"`
 	// Ports are those that it serves.
 	Ports []probe.Port `json:"ports,omitempty"`
 	// Programs are what it has mapped or open of its host's programs and libraries.

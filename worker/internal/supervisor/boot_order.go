@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,4 +26,19 @@ func StartAfterWorker(names []string) error {
 		return nil
 	}
 	return errs.Wrap(writeDropIn(file, want), "order units after the worker")
+}
+
+// RunEarlyAtBoot writes a unit that the next boots start before all ordinary services. If its text is "", it removes the unit.
+func RunEarlyAtBoot(name, text string) error {
+	file, link := filepath.Join(units, name), filepath.Join(units, "sysinit.target.wants", name)
+	has, _ := os.ReadFile(file) // mostly there is none
+	switch {
+	case text == "" && has == nil:
+		return nil
+	case text == "":
+		return cmp.Or(removeDropIn(link), os.Remove(file))
+	case string(has) == text:
+		return writeLink(file, link)
+	}
+	return cmp.Or(writeDropIn(file, text), writeLink(file, link))
 }

@@ -16,6 +16,7 @@ func (h *Host) Attached() *attached.Controller { return h.attached }
 func (h *Host) withJobs(ctx context.Context, st workload.Status, err error) (workload.Status, error) {
 	if err == nil {
 		h.servers.Update()
+		h.access.Update()
 		watching, cancel := context.WithTimeout(ctx, watchWithin)
 		defer cancel()
 		h.local.Watch(watching, st.Spec)
@@ -27,6 +28,7 @@ func (h *Host) withJobs(ctx context.Context, st workload.Status, err error) (wor
 
 // handBack calls forget, which ends drover's care for a workload, and leaves its jobs and its clients to this host.
 func (h *Host) handBack(ctx context.Context, name string, forget func() error) error {
+	defer h.access.Update()
 	return h.attached.HandBack(ctx, name, func() error { return h.servers.HandBack(name, forget) })
 }
 

@@ -29,9 +29,11 @@ var _ tree.Host = (*Host)(nil)
 // Has calls [registry.Registry.Has].
 func (h *Host) Has(name string) bool { return h.registry.Has(name) }
 
-// CheckArrival calls [arrivals.Checker.Await].
+// CheckArrival calls [arrivals.Checker.Await] and [access.Book.Faults].
 func (h *Host) CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error) {
-	return h.arrivals.Await(ctx, name, within), nil
+	faults := h.arrivals.Await(ctx, name, within)
+	shut, err := h.access.Faults(ctx, name)
+	return append(faults, shut...), err
 }
 
 // Workloads calls [registry.Registry.List].
@@ -39,6 +41,7 @@ func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 	all := h.registry.List()
 	for i, st := range all {
 		all[i].Jobs = h.attached.Jobs(st.Name)
+		all[i].Closed = h.access.Closed(st.Name)
 		h.projects.Describe(st)
 	}
 	return all, nil
@@ -47,6 +50,7 @@ func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 // Get calls [registry.Registry.Get].
 func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 	st, err := h.registry.Get(name)
+	st.Closed = h.access.Closed(name)
 	h.projects.Describe(st)
 	return st, err
 }

@@ -6,6 +6,7 @@
 //
 //	registry   each workload's lock, record and status
 //	attached   the start files and jobs that follow a workload
+//	access     who can reach a workload through the firewalls of its hosts
 //	signals    signals for a tree's processes
 //	stops      asking a program to end, without killing it
 //	keepers    the helper process that watches each tree

@@ -18,6 +18,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/access"
 	"drover/worker/internal/workloads/arrivals"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/capture"
@@ -47,6 +48,7 @@ type Host struct {
 	registry   *registry.Registry
 	attached   *attached.Controller // nil in a drill
 	servers    *servers.Book        // nil in a drill
+	access     *access.Book         // likewise
 	local      *local.Controller    // likewise
 	keepers    *keepers.Keepers
 	services   *services.Controller
@@ -104,6 +106,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := h.local.Load(); err != nil {
 		return nil, err
 	}
+	if err := h.access.Load(); err != nil {
+		return nil, err
+	}
 	h.here.Peers.Join(stored)
 	h.servers.Update() // before a protected service is started
 	if err := h.reconciler.Run(ctx); err != nil {
@@ -127,6 +132,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	if h.servers != nil {
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "servers", h.servers.Check) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "access", h.access.Check) })
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.Roots.Expire)
@@ -154,6 +160,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	}
 	if cfg.Host != "" && cfg.parent == nil {
 		h.servers = servers.New(h.here, cfg.Host)
+		h.access = access.New(h.here, cfg.Host)
 	}
 	if cfg.parent == nil {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
@@ -200,16 +207,16 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.mover = &moves.Mover{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
 		Follower: h.follower, Outputs: h.outputs, Dumper: h.dumper, Fit: cfg.Fit, Listening: cfg.Listening,
-		Leased: cfg.Leased, Attached: h.attached, Local: h.local, Servers: h.servers,
+		Leased: cfg.Leased, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
 	}
 	h.capturer = &capture.Capturer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
 		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find, Doctor: cfg.Doctor,
-		Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Local: h.local, Servers: h.servers,
+		Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
 	}
 	h.restorer = &restores.Restorer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached, Local: h.local, Servers: h.servers,
+		Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
 	}
 	h.reconciler = &startup.Reconciler{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,
@@ -224,7 +231,11 @@ func (h *Host) Close() {
 	h.registry.Close()
 	h.outputs.DropAll()
 	h.servers.Close()
+	h.access.Close()
 }
+
+// Access returns what keeps the workloads' ports as closed as on their former hosts.
+func (h *Host) Access() *access.Book { return h.access }
 
 // Servers returns the record of the workloads' local connections.
 func (h *Host) Servers() *servers.Book { return h.servers }

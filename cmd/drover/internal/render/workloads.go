@@ -94,6 +94,9 @@ func (v Workload) WriteText(w io.Writer) {
 	Because(w, l.Reasons)
 	restartFacts(w, l)
 	Fact(w, "jobs", strings.Join(s.Jobs, ", "))
+	for _, port := range s.Closed {
+		Fact(w, "firewall", "drover keeps "+port.String())
+	}
 	Fact(w, "accepted", strings.Join(spec.Accepted, ", "))
 	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil && !spec.Traits().Transient {
 		Fact(w, "start anew", StartLine(spec, l.Owner))

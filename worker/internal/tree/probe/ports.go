@@ -33,6 +33,9 @@ func NewPorts(had []workerapi.Listener) *Ports {
 	return &Ports{all: had, fixed: slices.DeleteFunc(slices.Clone(had), func(l workerapi.Listener) bool { return first <= l.Port && l.Port <= last })}
 }
 
+// IsFixed reports whether one of the listeners has a port that the kernel cannot have chosen.
+func (p *Ports) IsFixed(l workerapi.Listener) bool { return slices.Contains(p.fixed, l) }
+
 // Lacks says why the running program has not passed yet, or returns "". has are the listeners in its network now.
 func (p *Ports) Lacks(has []workerapi.Listener, now time.Time) string {
 	missing := func(wanted []workerapi.Listener) []workerapi.Listener {

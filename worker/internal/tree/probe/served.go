@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -56,6 +57,18 @@ func ServedBy(pids []int) ([]Port, error) {
 	return Lasting(listeners), err
 }
 
+// Listeners returns the sockets of some processes that wait for clients in the network of another.
+func Listeners(network int, pids []int) (own []workerapi.Listener, err error) {
+	all, err := boundIn(network)
+	open := proc.Sockets(pids...)
+	for _, b := range all {
+		if open[b.inode] {
+			own = append(own, workerapi.Listener{Proto: map[bool]string{false: "tcp", true: "udp"}[b.UDP], Address: b.address.String(), Port: b.Number})
+		}
+	}
+	return own, err
+}
+
 // boundBy returns the sockets of some processes that wait for clients, in whichever of their networks.
 func boundBy(pids []int) (own []bound, err error) {
 	for _, pid := range onePerNetwork(pids) {
@@ -86,6 +99,7 @@ func onePerNetwork(pids []int) (some []int) {
 // bound is a socket that waits for clients.
 type bound struct {
 	Port
+	address netip.Addr
 	inode   uint64
 	waiting uint32 // connections that it has not accepted
 }
@@ -94,13 +108,13 @@ type bound struct {
 func boundIn(pid int) (all []bound, err error) {
 	listeners, err := tcpIn(pid, 1<<socktab.Listening)
 	for _, l := range listeners {
-		all = append(all, bound{Port{Number: int(l.Local.Port())}, uint64(l.Inode), l.Waiting})
+		all = append(all, bound{Port{Number: int(l.Local.Port())}, l.Local.Addr(), uint64(l.Inode), l.Waiting})
 	}
 	for _, name := range []string{"net/udp", "net/udp6"} {
 		table, _ := os.ReadFile(proc.Path(pid, name)) // the kernel may lack IPv6
 		for s := range socktab.ParseInet(strings.NewReader(string(table))) {
 			if s.State == socktab.Unconnected {
-				all = append(all, bound{Port: Port{Number: int(s.Local.Port()), UDP: true}, inode: s.Inode})
+				all = append(all, bound{Port: Port{Number: int(s.Local.Port()), UDP: true}, address: s.Local.Addr(), inode: s.Inode})
 			}
 		}
 	}

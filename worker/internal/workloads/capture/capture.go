@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/access"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
@@ -37,6 +38,7 @@ type Capturer struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Access   *access.Book
 	Local    *local.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
@@ -74,6 +76,7 @@ func (ca *Capturer) subject(ctx context.Context, r records.Record, besides ...st
 	s := snapshot.Subject{
 		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
 		Attached: ca.Attached.SaverOf(r).Save,
+		Firewall: ca.Access.Saver(r),
 		Servers:  func() []workerapi.LocalServer { return ca.Servers.Of(r.Spec.Name) },
 	}
 	if picker := ca.Local.Storer(r, besides...); picker != nil {

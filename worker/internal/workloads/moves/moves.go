@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/access"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
@@ -43,6 +44,7 @@ type Mover struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Access   *access.Book
 	Local    *local.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper

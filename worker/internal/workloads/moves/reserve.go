@@ -139,6 +139,9 @@ func (mv *Mover) reserve(
 	if err := mv.Here.Store.Put(r); err != nil {
 		return nil, err
 	}
+	if err := mv.Access.Arrive(ctx, r.Spec, inv.Firewall, inv.SetAddresses); err != nil {
+		return nil, err
+	}
 	if r.Service.Arrives {
 		if err := cmp.Or(r.Service.Disarm(ctx), services.CheckNotRunning(ctx, r)); err != nil {
 			return nil, err

@@ -21,6 +21,7 @@ import (
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/access"
 	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/local"
@@ -38,6 +39,7 @@ type Restorer struct {
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
+	Access   *access.Book
 	Local    *local.Controller
 	// ForDrill gets the local files instead of Local. It is nil except in a drill.
 	ForDrill func(context.Context, local.Stored) error
@@ -113,8 +115,8 @@ func (rs *Restorer) RestoreAs(
 	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
 		rs.planPids(&r, images.Pids())
 	}
-	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files
-		m.Attached, m.Local = nil, nil
+	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files and rules
+		m.Attached, m.Local, m.Firewall = nil, nil, nil
 	}
 	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
 	defer done()
@@ -166,6 +168,9 @@ func (rs *Restorer) RestoreAs(
 	var displaced string
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
 		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
+			return err
+		}
+		if err := rs.Access.Arrive(ctx, r.Spec, m.Firewall, nil); err != nil {
 			return err
 		}
 		rs.Servers.Arrive(name, m.Servers, joint.From(ctx).Names())
