@@ -20,6 +20,9 @@
 // cache, db and memo are in a cluster network, unless the year begins under the last release. cache or memo has a
 // published port.
 //
+// The firewalls of the hosts on which db, box and web begin close their ports to a stranger, unless the year begins under the
+// last release. No other host has those rules.
+//
 // In two more runs, and with `-manager compose`, box is a service of a compose project, unless the year begins under
 // the last release. The project has an env_file, a bind mount, a health check, a one-shot service, and a stopped one
 // with a volume. After each round it gets a new image and `docker compose up -d`.
@@ -78,6 +81,7 @@
 //	10  systemctl start, after a round with an upgrade
 //	11  db and store, whose environment file is edited after each round, and who get an upload that nothing names
 //	12  the project's containers and versions after each round; after a recovery, only that no image is older than its data
+//	13  a connection from the stranger's address
 //
 // A time is given up by a recovery, from its point's time on; by a move that was reclaimed on a person's word; and by the
 // restore of a checkpoint. Any other reclaim may cost only what memo and draft have in memory. A failover from a host

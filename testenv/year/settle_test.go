@@ -84,7 +84,7 @@ func (s *settling) attempt() *obstacle {
 	}
 	for _, check := range []func() *obstacle{
 		s.allAnswer, s.noneFrozen, s.noneArmed, s.scriptsSucceed, s.nothingLost, s.allAreMembers, s.updatesHold, s.portLeadsRight,
-		s.jobsAndEditsFollow, s.offsiteReads, s.pointsRestore, s.memoryIsKept, s.projectIsWhole,
+		s.strangerStaysOut, s.jobsAndEditsFollow, s.offsiteReads, s.pointsRestore, s.memoryIsKept, s.projectIsWhole,
 	} {
 		if o := check(); o != nil {
 			return o

@@ -205,11 +205,15 @@ func (w *world) addNetwork() {
 func (w *world) populate(old bool) {
 	w.addNetwork()
 	w.writeTable()
+	hosttest.Run(w.t, w.desk, "ip", "address", "add", strangerAddress+"/24", "dev", "eth0")
 	for _, d := range definitions {
 		if d.kind == container && w.compose { // its image needs the program, which bareHost has only by now
 			if err := w.writeProject(d); err != nil {
 				w.broke(0, "write the compose project: %v", err)
 			}
+		}
+		if w.isGuarded(d) {
+			w.insist("close the port of "+d.name, func() bool { return w.keepStrangerOut(d, d.home) })
 		}
 		w.insist("create "+d.name, func() bool { return w.create(d, d.home, old) })
 		w.prepareBare(d)

@@ -43,6 +43,8 @@ type world struct {
 	routed  bool   // see inNetwork
 	old     bool   // it has begun under the last release
 
+	guarded sync.Map // when the operator has last closed each workload to the stranger
+
 	t    *testing.T
 	ctx  context.Context // ends with the first breach, which is its cause
 	stop context.CancelCauseFunc
