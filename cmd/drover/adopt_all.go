@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ import (
 type adoptAll struct {
 	on, dry   bool
 	addresses addresses
+	spare     spareFlag
 	// projectFallback is the fallback of the containers of compose projects.
 	projectFallback workload.Fallback
 }
@@ -88,10 +90,16 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 	}
 	req := operation.Adoptions(all, like, o.projectFallback)
 	results := map[string]api.Report{}
+	var adopted api.Operation
 	var failed error
+	if o.dry && len(req.Services) > 0 && o.spare.IsValid() {
+		trial := api.OperationRequest{Verb: api.VerbAdopt, Adopt: req, Spare: o.spare.Addr, DryRun: true}
+		if adopted, err = a.operateWithSpare(ctx, c, trial, nil); err != nil {
+			return err
+		}
+	}
 	if !o.dry && len(req.Services) > 0 {
-		var adopted api.Operation
-		adopted, failed = a.adopt(ctx, c, req, like)
+		adopted, failed = a.adopt(ctx, c, req, like, o.spare.Addr)
 		if adopted.Ended.IsZero() {
 			return failed
 		}
@@ -101,7 +109,7 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 	}
 	done := adoptions{}
 	for _, u := range all {
-		for _, s := range u.Services {
+		for _, s := range withHostAddress(u.Services, adopted) {
 			if s.Adoptable() && like.Spec.Network != "" {
 				s.Why = inNetwork(s)
 			}
@@ -137,13 +145,13 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 }
 
 // adopt has the leader adopt services that were found, and prints the notes on each. like is what they were to get.
-func (a *app) adopt(ctx context.Context, c *cluster, req api.AdoptRequest, like api.RunRequest) (api.Operation, error) {
+func (a *app) adopt(ctx context.Context, c *cluster, req api.AdoptRequest, like api.RunRequest, spare netip.Addr) (api.Operation, error) {
 	for _, s := range req.Services {
 		if like.Spec.Fallback != "" && !s.Spec.Traits().Supervised {
 			a.Say("note: %s gets no --fallback, because nothing knows how to start it", s.Spec.Name)
 		}
 	}
-	return a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: req}, func(r api.Report) error {
+	return a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: req, Spare: spare}, func(r api.Report) error {
 		if r.Workload != nil {
 			for _, note := range r.Workload.Status.Notes {
 				a.Say("note: %s: %s", r.Name, note)
@@ -181,7 +189,7 @@ func (v adoptions) WriteText(w io.Writer) {
 		if one.Adoptable() {
 			name = one.Spec.Name
 		}
-		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), string(one.Moves), one.Result})
+		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), render.OrDash(string(one.Moves)), one.Result})
 	}
 	render.Table(w, "HOST FOUND SERVICE SET MOVES RESULT", rows)
 	unprepared := v.unprepared()

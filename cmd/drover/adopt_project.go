@@ -110,7 +110,7 @@ func (p composeProject) addressed(given workload.Spec) (string, error) {
 }
 
 // adoptProject adopts the running containers of a compose project. Each gets the rest of like too, and one its address.
-func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like api.RunRequest) error {
+func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like api.RunRequest, spare netip.Addr) error {
 	if name == "" {
 		return errs.New(errs.Invalid, "the project's name is empty")
 	}
@@ -136,7 +136,7 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 		}
 		req.Services = append(req.Services, operation.Adoptee(one, p.host, s))
 	}
-	o, err := a.adopt(ctx, c, req, like)
+	o, err := a.adopt(ctx, c, req, like, spare)
 	if err != nil {
 		return p.notWhole(o, err)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -29,6 +30,8 @@ Repeating the command changes nothing, also after a move. With other volumes or 
 
 --all leaves out the services that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. See docs/services.md.
 
+--address may be the host's own, so that no client has to change. The host then gets the address in --spare, also for later boots, and all services that listen at the old one become a set. See docs/host-address.md.
+
 A project's containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/containers.md.
 
 Select a single program with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses programs managed by supervisord, runit or s6, which would start a second copy after a move.
@@ -38,10 +41,10 @@ A systemd unit stays under systemd, and drover follows it through restarts and r
 A container of root's docker or podman moves with its image, writable layer and named volumes, and keeps its name. Under docker it gets a new ID. See docs/containers.md.
 
 A service in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along.`,
-	usual: "all dry-run host unit container address volume fallback network publish",
+	usual: "all dry-run host unit container address spare volume fallback network publish",
 	example: `drover adopt db --pid 4711 --host alpha
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
-drover adopt --all --dry-run`,
+drover adopt --all --address nginx=10.0.0.5/24 --spare 10.0.0.99 --dry-run`,
 	exits: exits{
 		errs.NotFound: "there is no such host, process, cgroup, unit, container or compose project",
 		errs.Conflict: "the name is taken, or the program is adopted already",
@@ -57,7 +60,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := all.check(cmd, args, tree.given.Address); err != nil || all.on || namesProject(cmd) {
+		if err := cmp.Or(all.check(cmd, args, tree.given.Address), all.spare.check(cmd)); err != nil || all.on || namesProject(cmd) {
 			return err
 		}
 		spec, err = tree.spec(args[0])
@@ -72,9 +75,9 @@ func (a *app) cmdAdopt() *cobra.Command {
 			return a.adoptEverything(ctx, c, like, all)
 		}
 		if like.Spec.Fallback = all.projectFallback; namesProject(cmd) {
-			return a.adoptProject(ctx, c, args[0], like)
+			return a.adoptProject(ctx, c, args[0], like, all.spare.Addr)
 		}
-		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
+		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled}, all.spare.Addr)
 		if errs.Has(err, errs.NoSuchHost) && !cmd.Flags().Changed("host") {
 			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the service")
 		}
@@ -89,6 +92,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	addLabels(cmd, &labelled)
 	tree.add(cmd.Flags())
 	all.add(cmd.Flags())
+	all.spare.add(cmd)
 	cmd.Flags().StringVar(&group, "group", "", groupUsage)
 	return cmd
 }

@@ -120,7 +120,7 @@ func (d dev) run(ctx context.Context) error {
 			}
 			return d.Show(devView{filepath.Join(d.dir, "client.yaml"), d.name})
 		})
-		return d.runWorker(ctx, w)
+		return d.runWorker(ctx, w, "")
 	})
 	return g.Wait()
 }

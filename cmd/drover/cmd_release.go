@@ -64,6 +64,7 @@ func (a *app) cmdRelease() *cobra.Command {
 		for _, r := range o.Results() {
 			v.Files = append(v.Files, r.Released.Files...)
 			v.Address = cmp.Or(v.Address, r.Released.Address)
+			v.Inherited = append(v.Inherited, r.Released.Inherited...)
 			if o.On.Kind != api.KindSet {
 				v.Removal = r.Released.Removal
 			}

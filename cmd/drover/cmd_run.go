@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/spf13/cobra"
 
@@ -61,7 +62,7 @@ func (a *app) cmdRun() *cobra.Command {
 	var auto leaseFlags
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
-		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled, Fresh: fresh})
+		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled, Fresh: fresh}, netip.Addr{})
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ var pageUpdate = page{
 	short: "change a service's address, volumes or other settings",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the service's files, output and restore points.
 
-Of an adopted service only the volumes, --job, --accept, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].
+Of an adopted service only the volumes, --job, --accept, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its host's own address needs --spare. Its --volume has the form DIRECTORY[:shared].
 
 A service that drover run has started takes more flags, such as --env, --limit and --restart. It is restarted if it cannot take the change; --dry-run tells.`,
 	more: `--limit, --restart, --publish, --job, --accept, --no-find-volumes, --fallback and --reset-connections need no restart. If it then does not start, the old settings run again. A service that has ended stays so.
@@ -55,6 +56,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	var e specEdit
 	var o definition.Options
 	var envFile string
+	var spare spareFlag
 	cmd := a.command(pageUpdate, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		have, err := c.Workload(ctx, name)
 		if err != nil {
@@ -62,6 +64,9 @@ func (a *app) cmdUpdate() *cobra.Command {
 		}
 		want, err := e.of(have.Spec)
 		if err != nil {
+			return err
+		}
+		if err := a.giveHostAddress(ctx, c, have, want.Address, spare.Addr, o.DryRun); err != nil {
 			return err
 		}
 		step, err := definition.Update(have, want)
@@ -96,7 +101,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		for _, warning := range warnings {
 			a.Say("warning: %s", warning)
 		}
-		if err := e.check(cmd); err != nil {
+		if err := cmp.Or(e.check(cmd), spare.check(cmd)); err != nil {
 			return err
 		}
 		return checkGrace(cmd, &o.Grace)
@@ -124,6 +129,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.StringVar((*string)(&e.to.Run), "run", "", "which /run to use: host or own")
 	e.flags.Var((*restartFlag)(&e.to.Restart), "restart", restartUsage)
 	e.flags.BoolVar(&o.DryRun, "dry-run", false, "print the difference and whether it needs a restart, without changing anything")
+	spare.add(cmd)
 	addGrace(cmd, &o.Grace)
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +33,7 @@ drover worker --config ./alpha.yaml --log-level debug
 drover worker --check-upgrade`,
 	exits: exits{
 		errs.NotFound:    "the configuration does not exist, or this machine has not joined",
-		errs.Conflict:    "this machine has joined again while the worker ran",
+		errs.Conflict:    "this machine has joined again while the worker ran, or has got another address",
 		errs.Refused:     "--check-upgrade has found something",
 		errs.Unavailable: "the port is taken",
 	},
@@ -53,15 +54,25 @@ func (a *app) cmdWorker() *cobra.Command {
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
 		defer context.AfterFunc(ctx, stopping)()
-		return a.runWorker(ctx, cfg)
+		return a.runWorker(ctx, cfg, addressFile(a.daemonFile(workerFile), cmd))
 	}
 	defaults := configs.DefaultWorker()
 	configs.Flags(cmd.Flags(), &defaults)
 	return cmd
 }
 
-// runWorker serves until ctx is done.
-func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
+// addressFile returns the worker's configuration file, or "" if a flag or a variable overrules an address in it.
+func addressFile(file string, cmd *cobra.Command) string {
+	for flag, variable := range map[string]string{"listen": "DROVER_LISTEN", "advertise": "DROVER_ADVERTISE", "tunnel-address": "DROVER_TUNNEL_ADDRESS"} {
+		if cmd.Flags().Changed(flag) || os.Getenv(variable) != "" {
+			return ""
+		}
+	}
+	return file
+}
+
+// runWorker serves until ctx is done. file is that of addressFile.
+func (a *app) runWorker(ctx context.Context, cfg configs.Worker, file string) error {
 	if cfg.StoreSpill != "" { // whether or not the machine has joined
 		if err := worker.CheckSpill(cfg.StoreSpill); err != nil {
 			return err
@@ -73,7 +84,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 	}
 	stored := setup.NewStored(cfg.IdentityDir(), identity)
 	w, err := worker.New(worker.Config{
-		Name: identity.Name, Listen: cfg.Listen, Advertise: cfg.Address(), StateDir: cfg.StateDir, RunDir: cfg.RunDir,
+		Name: identity.Name, Listen: cfg.Listen, Advertise: cfg.Address(), File: file, StateDir: cfg.StateDir, RunDir: cfg.RunDir,
 		Identity: identity, Coordinators: cfg.Coordinators, MemoryLimit: int64(cfg.MemoryLimit), CRIU: cfg.CRIU,
 		StoreMemory: int64(cfg.StoreMemory), StoreSpill: cfg.StoreSpill, KeepStore: cfg.KeepStore, OutputLimit: int64(cfg.OutputLimit),
 		OffsiteCredentials: cfg.Offsite,

@@ -195,3 +195,11 @@ func (k keeping) SetGroup(ctx context.Context, c api.GroupChange) (api.WorkloadG
 	}
 	return g, nil
 }
+
+// CheckSpare takes no address for a host's own, unless a spare is given.
+func (handingBack) CheckSpare(_ context.Context, _ string, req workerapi.SpareRequest) (workerapi.SpareReport, error) {
+	return workerapi.SpareReport{Own: req.Spare.IsValid()}, nil
+}
+
+func (handingBack) TakeSpare(context.Context, string, workerapi.SpareRequest) error   { return nil }
+func (handingBack) ReturnSpare(context.Context, string, workerapi.SpareRequest) error { return nil }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"net/netip"
 
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
@@ -12,11 +13,14 @@ import (
 
 // runOnce starts or adopts a workload, unless the request repeats an earlier one. It checks that first, because the
 // host in a repeated request may be cordoned, off or removed by now.
-func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.Workload, error) {
+func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest, spare netip.Addr) (api.Workload, error) {
 	if there, err := c.Workload(ctx, req.Spec.Name); err == nil && there.Status.State != workload.Silent && repeats(req.Spec, there) {
+		if err := a.giveHostAddress(ctx, c, there, req.Spec.Address, spare, false); err != nil {
+			return there, err
+		}
 		return a.repeat(ctx, c, req, there)
 	}
-	w, err := a.runNew(ctx, c, req)
+	w, err := a.runNew(ctx, c, req, spare)
 	if errs.KindOf(err) != errs.Conflict {
 		return w, err
 	}
@@ -27,12 +31,12 @@ func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.
 }
 
 // runNew starts a workload, or has the leader adopt one.
-func (a *app) runNew(ctx context.Context, c *cluster, req api.RunRequest) (api.Workload, error) {
+func (a *app) runNew(ctx context.Context, c *cluster, req api.RunRequest, spare netip.Addr) (api.Workload, error) {
 	if req.Spec.Kind != workload.Adopt {
 		return c.Run(ctx, req)
 	}
 	adopt := api.AdoptRequest{Services: []api.Adoptee{{RunRequest: req}}}
-	o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: adopt}, nil)
+	o, err := a.operate(ctx, c, api.OperationRequest{Verb: api.VerbAdopt, Adopt: adopt, Spare: spare}, nil)
 	if err != nil {
 		return api.Workload{}, err
 	}

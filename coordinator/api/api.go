@@ -128,6 +128,8 @@ type Removal struct {
 	Unit string `json:"unit,omitempty"`
 	// Address is the IP address of a released workload. Its host keeps the address until the next boot.
 	Address string `json:"address,omitempty"`
+	// Inherited takes the place of Address if that was a host's own.
+	Inherited []Inherited `json:"inherited,omitempty"`
 	// Roots lists the hosts that have kept the private root file system of one of the workload's former trees.
 	Roots []string `json:"roots,omitempty"`
 	// Points lists the hosts that are ordered to drop its restore points.

@@ -378,6 +378,17 @@ type Services interface {
 	// its restore points, and has its host add its address at each boot.
 	//drover:call POST /v1/workloads/{name}/hand-back NeedOperator
 	HandBack(ctx context.Context, name string, req HandBackRequest) (HandedBack, error)
+	// CheckSpare says what TakeSpare would entail, or refuses as that would. Without req.Spare it only refuses the host's own
+	// address. It changes nothing.
+	//drover:call POST /v1/hosts/{name}/spare/check NeedOperator
+	CheckSpare(ctx context.Context, host string, req workerapi.SpareRequest) (workerapi.SpareReport, error)
+	// TakeSpare makes req.Spare a host's own address, and returns when the host answers there. It goes back by itself unless
+	// a workload soon gets req.Address.
+	//drover:call POST /v1/hosts/{name}/spare/take NeedOperator
+	TakeSpare(ctx context.Context, host string, req workerapi.SpareRequest) error
+	// ReturnSpare undoes TakeSpare, unless a workload has got the address.
+	//drover:call POST /v1/hosts/{name}/spare/return NeedOperator
+	ReturnSpare(ctx context.Context, host string, req workerapi.SpareRequest) error
 	// Rearm allows a host to start a systemd unit again that drover disarmed when its workload moved away. Without
 	// req.Confirm it only reports the unit's state.
 	//drover:call POST /v1/hosts/{name}/rearm NeedOperator

@@ -30,6 +30,9 @@ var table = call.Table[Calls]{
 	{Name: "UpdateWorkload", Method: Calls.UpdateWorkload, Pattern: "POST /v1/workloads/{name}/update", Need: string(NeedOperator)},
 	{Name: "Release", Method: Calls.Release, Pattern: "POST /v1/workloads/{name}/release", Need: string(NeedOperator)},
 	{Name: "HandBack", Method: Calls.HandBack, Pattern: "POST /v1/workloads/{name}/hand-back", Need: string(NeedOperator)},
+	{Name: "CheckSpare", Method: Calls.CheckSpare, Pattern: "POST /v1/hosts/{name}/spare/check", Need: string(NeedOperator)},
+	{Name: "TakeSpare", Method: Calls.TakeSpare, Pattern: "POST /v1/hosts/{name}/spare/take", Need: string(NeedOperator)},
+	{Name: "ReturnSpare", Method: Calls.ReturnSpare, Pattern: "POST /v1/hosts/{name}/spare/return", Need: string(NeedOperator)},
 	{Name: "Rearm", Method: Calls.Rearm, Pattern: "POST /v1/hosts/{name}/rearm", Need: string(NeedOperator)},
 	{Name: "Examine", Method: Calls.Examine, Pattern: "POST /v1/examinations", Need: string(NeedOperator)},
 	{Name: "Overview", Method: Calls.Overview, Pattern: "POST /v1/overview", Need: string(NeedMember)},
@@ -171,6 +174,15 @@ func (via proxy) Release(ctx context.Context, name string) (Removal, error) {
 }
 func (via proxy) HandBack(ctx context.Context, name string, req HandBackRequest) (HandedBack, error) {
 	return call.Get[HandedBack](ctx, via.Proxy, "HandBack", &name, &req)
+}
+func (via proxy) CheckSpare(ctx context.Context, host string, req workerapi.SpareRequest) (workerapi.SpareReport, error) {
+	return call.Get[workerapi.SpareReport](ctx, via.Proxy, "CheckSpare", &host, &req)
+}
+func (via proxy) TakeSpare(ctx context.Context, host string, req workerapi.SpareRequest) error {
+	return call.Do(ctx, via.Proxy, "TakeSpare", &host, &req)
+}
+func (via proxy) ReturnSpare(ctx context.Context, host string, req workerapi.SpareRequest) error {
+	return call.Do(ctx, via.Proxy, "ReturnSpare", &host, &req)
 }
 func (via proxy) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
 	return call.Get[workerapi.Disarmed](ctx, via.Proxy, "Rearm", &host, &req)

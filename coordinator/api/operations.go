@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -40,6 +41,7 @@ type Verb string
 // The verbs are named after their commands.
 const (
 	VerbAdopt     Verb = "adopt"
+	VerbUpdate    Verb = "update" // only with a spare
 	VerbPrepare   Verb = "prepare"
 	VerbStart     Verb = "start"
 	VerbStop      Verb = "stop"
@@ -125,6 +127,9 @@ type Report struct {
 	Recovered *Recovered  `json:"recovered,omitempty"`
 	Fetching  *Fetching   `json:"fetching,omitempty"`
 
+	// Served has the workload that gets its host's own address, and then the others that join its set for that reason.
+	Served []string `json:"served,omitempty"`
+
 	Site  *SiteResult    `json:"site,omitempty"`
 	Drill *DrillProgress `json:"drill,omitempty"` // a later leader begins a new drill, with another ID
 	// Preparation is passing before the host is changed. The result has the host as its Name.
@@ -202,6 +207,10 @@ type OperationRequest struct {
 	// Signal is for stop, and Grace also for restart; see Calls.Stop.
 	Signal int           `json:"signal,omitempty"`
 	Grace  time.Duration `json:"grace_ns,omitempty"`
+
+	// Spare is what a host gets whose own address goes to a service, in adopt and update. Address is that one, in update.
+	Spare   netip.Addr   `json:"spare,omitzero"`
+	Address netip.Prefix `json:"address,omitzero"`
 
 	Adopt   AdoptRequest   `json:"adopt,omitzero"`
 	Protect ProtectRequest `json:"protect,omitzero"`

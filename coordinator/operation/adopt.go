@@ -81,11 +81,36 @@ func checkAdopt(ctx context.Context, j *job) error {
 	default:
 		j.actOn(several(len(req.Services)))
 	}
-	if len(req.Services) < 2 { // the call checks its address before it changes anything
-		return nil
+	var all []api.Workload
+	if len(req.Services) > 1 || j.req.Spare.IsValid() { // else the call checks its address before it changes anything
+		var err error
+		all, err = j.calls.Workloads(ctx)
+		if err = cmp.Or(err, checkAddresses(all, req.Services)); err != nil {
+			return err
+		}
 	}
-	all, err := j.calls.Workloads(ctx)
-	return cmp.Or(err, checkAddresses(all, req.Services))
+	return j.checkHostAddresses(ctx, all)
+}
+
+// checkHostAddresses finds the service that gets its host's own address, if any.
+func (j *job) checkHostAddresses(ctx context.Context, all []api.Workload) error {
+	byHost, isAddressed := map[string][]workload.Spec{}, false
+	for _, s := range j.req.Adopt.Services {
+		byHost[s.Host] = append(byHost[s.Host], s.Spec)
+	}
+	for _, s := range j.req.Adopt.Services {
+		isAddressed = isAddressed || s.Spec.Address != ""
+		if j.req.Spare.IsValid() && slices.ContainsFunc(all, func(w api.Workload) bool { return w.Name == s.Spec.Name && w.HasTree() }) {
+			return errs.New(errs.Conflict, "a service called %s exists already", s.Spec.Name).WithNext("choose another name")
+		}
+		if err := j.checkSpare(ctx, s.Host, s.Spec, byHost[s.Host]); err != nil {
+			return err
+		}
+	}
+	if j.req.Spare.IsValid() && isAddressed && j.work.Handover == nil { // without an address, the command is repeated
+		return errNoSpareNeeded()
+	}
+	return nil
 }
 
 // checkAddresses refuses an address that two services would have.
@@ -115,7 +140,8 @@ func adopt(ctx context.Context, j *job) error {
 	req := j.req.Adopt
 	isLone := len(req.Services) == 1 && len(req.Projects) == 0
 	var failures []error
-	for _, s := range req.Services {
+	var failed []string
+	for _, s := range j.inOrder() {
 		if ctx.Err() != nil {
 			break
 		}
@@ -123,13 +149,18 @@ func adopt(ctx context.Context, j *job) error {
 			j.doing("adopting %s on %s", s.Spec.Name, s.Host)
 		}
 		var w api.Workload
-		err := j.step(ctx, func() (err error) {
-			w, err = j.adoptOne(ctx, s)
-			return err
-		})
+		var err error
+		if j.getsHostAddress(s) {
+			w, err = j.adoptWithSpare(ctx, s, failed)
+		} else {
+			err = j.step(ctx, func() (err error) {
+				w, err = j.adoptOne(ctx, s)
+				return err
+			})
+		}
 		j.reportOn(s.Spec.Name, w, err)
 		if err != nil {
-			failures = append(failures, err)
+			failures, failed = append(failures, err), append(failed, s.Spec.Name)
 			req.Projects = slices.DeleteFunc(slices.Clone(req.Projects), func(p api.WholeProject) bool { return p.Name == s.Project && p.Host == s.Host })
 		}
 	}
@@ -146,6 +177,34 @@ func adopt(ctx context.Context, j *job) error {
 		return errs.New(errs.Failed, "%s could not be adopted", services(len(failures))).WithNext("fix what is said of each, and repeat the command")
 	}
 	return unmarked
+}
+
+func (j *job) getsHostAddress(s api.Adoptee) bool {
+	return j.work.Handover != nil && j.work.Handover.Workload == s.Spec.Name
+}
+
+// inOrder returns the services to adopt. One that gets its host's address is last, so that an interruption leaves that alone.
+func (j *job) inOrder() []api.Adoptee {
+	all := slices.Clone(j.req.Adopt.Services)
+	if i := slices.IndexFunc(all, j.getsHostAddress); i >= 0 {
+		all = slices.Concat(all[:i], all[i+1:], all[i:i+1])
+	}
+	return all
+}
+
+// adoptWithSpare adopts the service that gets its host's address, unless another that is served there has failed.
+func (j *job) adoptWithSpare(ctx context.Context, s api.Adoptee, failed []string) (api.Workload, error) {
+	h := j.work.Handover
+	if i := slices.IndexFunc(failed, func(name string) bool { return slices.Contains(h.Served, name) }); i >= 0 {
+		return api.Workload{}, j.undoSpare(errs.New(errs.Refused, "%s is not adopted, and clients reach it at %s too", failed[i], h.Address.Addr()))
+	}
+	if err := j.handOver(ctx, func(ctx context.Context) error {
+		_, err := j.adoptOne(ctx, s)
+		return err
+	}); err != nil {
+		return api.Workload{}, err
+	}
+	return j.calls.Workload(j.lasting, s.Spec.Name)
 }
 
 func (j *job) adoptOne(ctx context.Context, s api.Adoptee) (api.Workload, error) {

@@ -11,7 +11,8 @@
 // while repeats steps that meet an order of the last one.
 //
 // An operation that fails or is cancelled is undone where half of it would do harm: a restart starts what it has stopped,
-// and a failed first protection is ended. Any other is resumed by submitting it again.
+// a failed first protection is ended, and a host gets back an address that no service has got. Any other is
+// resumed by submitting it again.
 //
 // A request does not keep: a host that was declared off may have been switched on since. So no leader continues an operation
 // after a longer time without a leader, or a step for a workload that somebody has changed meanwhile. A rebuild removes all

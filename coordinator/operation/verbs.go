@@ -27,7 +27,8 @@ const (
 )
 
 var verbs = map[api.Verb]verb{
-	api.VerbAdopt:     {check: checkAdopt, run: adopt},
+	api.VerbAdopt:     {check: checkAdopt, run: adopt, undo: (*job).undoSpare},
+	api.VerbUpdate:    {check: checkUpdate, run: update, undo: (*job).undoSpare},
 	api.VerbPrepare:   {check: checkPrepare, run: prepare},
 	api.VerbStart:     {check: checkStart, run: start},
 	api.VerbStop:      {check: checkStop, run: stop},

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -33,8 +34,18 @@ type Work struct {
 	Kept []string `json:"kept,omitempty"`
 	// Protected has those that protect has given their settings. Only the wait for their first points is left then.
 	Protected []string `json:"protected,omitempty"`
+	// Handover is set if a workload gets its host's own address.
+	Handover *Handover `json:"handover,omitempty"`
 	// Attended is when a leader was last known to work on it.
 	Attended time.Time `json:"attended"`
+}
+
+// Handover names the workload that gets its host's own address, and the others that clients reach there.
+type Handover struct {
+	Host     string       `json:"host"`
+	Address  netip.Prefix `json:"address"`
+	Workload string       `json:"workload"`
+	Served   []string     `json:"served,omitempty"`
 }
 
 // Before is the state of a workload before an operation. By what has changed since, a later leader knows which steps are done.

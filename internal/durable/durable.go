@@ -73,7 +73,16 @@ func Remove(path string) error {
 
 // ReplaceShared is Replace for a directory that other programs read or write. The draft has a hidden, unique name and
 // is removed on failure, so calls may overlap. Errors name path instead, so that a lasting failure keeps its text.
-func ReplaceShared(path string, content []byte, mode fs.FileMode) (err error) {
+func ReplaceShared(path string, content []byte, mode fs.FileMode) error {
+	return replaceShared(path, content, func(draft *os.File) error {
+		if mode == 0o600 { // CreateTemp's mode; some file systems refuse chmod
+			return nil
+		}
+		return draft.Chmod(mode)
+	})
+}
+
+func replaceShared(path string, content []byte, setRights func(draft *os.File) error) (err error) {
 	defer func() {
 		if errno, ok := errors.AsType[syscall.Errno](err); ok {
 			err = &fs.PathError{Op: "write", Path: path, Err: errno}
@@ -84,10 +93,7 @@ func ReplaceShared(path string, content []byte, mode fs.FileMode) (err error) {
 		return err
 	}
 	defer os.Remove(f.Name())
-	if mode != 0o600 { // CreateTemp's mode; some file systems refuse chmod
-		err = f.Chmod(mode)
-	}
-	if err := errors.Join(err, writeAndClose(f, content)); err != nil {
+	if err := errors.Join(setRights(f), writeAndClose(f, content)); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {

@@ -182,6 +182,20 @@ type Calls interface {
 	// KeepAddress has each boot add the address of a released workload. It returns the path of the unit that does so.
 	//drover:call POST /v1/kept-addresses
 	KeepAddress(ctx context.Context, spec workload.Spec) (string, error)
+	// CheckSpare says what TakeSpare would entail, or refuses as that would. Without req.Spare it only refuses the host's own
+	// address. It changes nothing.
+	//drover:call POST /v1/spare/check
+	CheckSpare(ctx context.Context, req SpareRequest) (SpareReport, error)
+	// TakeSpare makes req.Spare the host's own address, also for later boots. The host holds req.Address for the workload
+	// that gets it next, and goes back if none has within AddressOfferedFor.
+	//drover:call POST /v1/spare/take
+	TakeSpare(ctx context.Context, req SpareRequest) (Readdressed, error)
+	// ReturnSpare undoes TakeSpare, unless a workload has got the address.
+	//drover:call POST /v1/spare/return
+	ReturnSpare(ctx context.Context, req SpareRequest) (Readdressed, error)
+	// InheritAddress has the host keep the address of a workload that is gone. If that was its own, it is so again.
+	//drover:call POST /v1/inherited-addresses
+	InheritAddress(ctx context.Context, spec workload.Spec) (Readdressed, error)
 	// Rearm describes a unit that is disarmed because its workload has left, and with req.Confirm rearms it.
 	//drover:call POST /v1/rearm
 	Rearm(ctx context.Context, req RearmRequest) (Disarmed, error)

@@ -58,6 +58,10 @@ var table = call.Table[Calls]{
 	{Name: "Update", Method: Calls.Update, Pattern: "POST /v1/workloads/{name}/update", ByHand: serveUpdate},
 	{Name: "Release", Method: Calls.Release, Pattern: "POST /v1/workloads/{name}/release", Fields: []string{"epoch"}},
 	{Name: "KeepAddress", Method: Calls.KeepAddress, Pattern: "POST /v1/kept-addresses"},
+	{Name: "CheckSpare", Method: Calls.CheckSpare, Pattern: "POST /v1/spare/check"},
+	{Name: "TakeSpare", Method: Calls.TakeSpare, Pattern: "POST /v1/spare/take"},
+	{Name: "ReturnSpare", Method: Calls.ReturnSpare, Pattern: "POST /v1/spare/return"},
+	{Name: "InheritAddress", Method: Calls.InheritAddress, Pattern: "POST /v1/inherited-addresses"},
 	{Name: "Rearm", Method: Calls.Rearm, Pattern: "POST /v1/rearm"},
 	{Name: "Data", Method: Calls.Data, Pattern: "POST /v1/data", Fields: []string{"dirs"}},
 	{Name: "Examine", Method: Calls.Examine, Pattern: "POST /v1/examine"},
@@ -217,6 +221,18 @@ func (via proxy) Release(ctx context.Context, name string, epoch migration.Epoch
 }
 func (via proxy) KeepAddress(ctx context.Context, spec workload.Spec) (string, error) {
 	return call.Get[string](ctx, via.Proxy, "KeepAddress", &spec)
+}
+func (via proxy) CheckSpare(ctx context.Context, req SpareRequest) (SpareReport, error) {
+	return call.Get[SpareReport](ctx, via.Proxy, "CheckSpare", &req)
+}
+func (via proxy) TakeSpare(ctx context.Context, req SpareRequest) (Readdressed, error) {
+	return call.Get[Readdressed](ctx, via.Proxy, "TakeSpare", &req)
+}
+func (via proxy) ReturnSpare(ctx context.Context, req SpareRequest) (Readdressed, error) {
+	return call.Get[Readdressed](ctx, via.Proxy, "ReturnSpare", &req)
+}
+func (via proxy) InheritAddress(ctx context.Context, spec workload.Spec) (Readdressed, error) {
+	return call.Get[Readdressed](ctx, via.Proxy, "InheritAddress", &spec)
 }
 func (via proxy) Rearm(ctx context.Context, req RearmRequest) (Disarmed, error) {
 	return call.Get[Disarmed](ctx, via.Proxy, "Rearm", &req)

@@ -71,7 +71,7 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		}
 	}
 	visited := l.visitedBy(w)
-	err = l.forget(ctx, w, func(ctx context.Context) *errs.Error {
+	err = l.forgetWithAddress(ctx, w, &stays, func(ctx context.Context) *errs.Error {
 		if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
 			return errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
 		}

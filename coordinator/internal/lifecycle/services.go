@@ -291,12 +291,13 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 		return stays, err
 	}
 	leftByRelease(&stays, w)
-	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
+	err = l.forgetWithAddress(ctx, w, &stays, func(ctx context.Context) *errs.Error {
 		if err := host.Release(ctx, name, w.Epoch); err != nil && errs.KindOf(err) != errs.NotFound {
 			return failedOn("release", w, err)
 		}
 		return then(ctx, w, host)
 	})
+	return stays, err
 }
 
 // splitProject notes that the project of a living member which is about to be released is no longer adopted as a whole.
@@ -319,7 +320,10 @@ func (l *Lifecycle) splitProject(ctx context.Context, w record.Workload) error {
 // leftByRelease adds a released workload's files, unit and address to stays.
 func leftByRelease(stays *api.Removal, w record.Workload) {
 	keep(stays, w.Owner, w.Spec, false)
-	if stays.Unit = unitLeft(w); w.Spec.Network == "" {
+	stays.Unit = unitLeft(w)
+	if hasHostAddress(w) {
+		stays.Inherited = []api.Inherited{{Host: w.Owner, Address: w.Spec.Address}}
+	} else if w.Spec.Network == "" {
 		stays.Address = w.Spec.Address
 	}
 }

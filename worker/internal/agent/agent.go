@@ -30,6 +30,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/quarantine"
 	"drover/worker/internal/network/routed"
+	"drover/worker/internal/network/spare"
 	"drover/worker/internal/prepare"
 	"drover/worker/internal/session"
 	"drover/worker/internal/session/hostmem"
@@ -79,6 +80,7 @@ type Agent struct {
 	boot         boot.Boot
 	addresses    network.Prober
 	router       *routed.Router
+	exchange     *spare.Exchange
 	drift        *drift.Board
 	unowned      map[string]bool // local trees that the record does not assign to this host; each is logged once
 }
@@ -92,6 +94,7 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), unowned: map[string]bool{}}
 	a.drift = &drift.Board{Log: a.log}
 	a.boot = boot.Current(cfg.RunDir, a.log)
+	a.exchange = a.newExchange()
 	a.warden = quarantine.New(warded{a}, a.log)
 	a.hostCommands = &hostcommands.Runner{
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: a.boot.ID(), Objection: a.objectToCommand,
@@ -193,6 +196,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return err
 	}
 	a.past = nil
+	if ctx, err = a.openExchange(ctx); err != nil {
+		return err
+	}
 	listen := a.cfg.Parts.Listener
 	if listen == nil {
 		listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
@@ -209,7 +215,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { a.beat(ctx); return nil })
 	g.Go(func() error { a.pollVerdicts(ctx); return nil })
 	g.Go(func() error { a.certs.Run(ctx); return nil })
-	return g.Wait()
+	g.Go(func() error { a.exchange.Run(ctx); return nil })
+	return whyEnded(ctx, g.Wait())
 }
 
 // release closes what New opened. Held trees stay held.

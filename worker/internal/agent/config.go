@@ -21,6 +21,7 @@ type Config struct {
 	Name         string // the host's
 	Listen       string // "[address]:port" of the SSH port
 	Advertise    string // host:port at which the others reach it; "" is Listen
+	File         string // the configuration that alone sets Listen, Advertise and the tunnel's address, or ""
 	StateDir     string // journal, workload records, output; survives a reboot
 	RunDir       string // sockets, images and namespaces; lost in a reboot
 	Identity     *pki.Identity

@@ -23,7 +23,9 @@ func (a *Agent) served() workerapi.Calls { return service{Agent: a} }
 // taken within seconds.
 func (s service) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	began := time.Now()
-	st, err := s.workloads.Update(ctx, spec, epoch, grace)
+	st, err := s.giveAddress(spec, spec.UpdateWith("--address "+spec.Address+" --spare SPARE"), func() (workload.Status, error) {
+		return s.workloads.Update(ctx, spec, epoch, grace)
+	})
 	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
 		err = s.guard.Unprotect(ctx, spec.Name) // the leader then calls Protect again, which takes a point at once
 	} else if err == nil {

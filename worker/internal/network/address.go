@@ -28,14 +28,18 @@ func HoldAddress(ctx context.Context, link string, address netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	// A preferred lifetime of 0 keeps the host from starting IPv6 connections of its own from an address that will move
-	// away; an IPv4 one is a secondary address, which is never preferred.
+	return withHandle(func(h *netlink.Handle) error { return addAddress(h, on, heldAddress(address)) })
+}
+
+// heldAddress returns the settings of an address that may move away. A preferred lifetime of 0 keeps the host from starting
+// IPv6 connections of its own from it; an IPv4 one is a secondary address, which is never preferred.
+func heldAddress(address netip.Prefix) *netlink.Addr {
 	a := &netlink.Addr{IPNet: ipNet(address), Flags: unix.IFA_F_NODAD}
 	if address.Addr().Is6() {
 		const forever = 1<<32 - 1
 		a.ValidLft, a.PreferedLft = forever, 0
 	}
-	return withHandle(func(h *netlink.Handle) error { return addAddress(h, on, a) })
+	return a
 }
 
 // DropAddress removes the address from whichever link has it, if any.

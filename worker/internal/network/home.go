@@ -104,7 +104,7 @@ func addressBeside(link netlink.Link, address netip.Addr) (host netip.Addr, err 
 		}
 		for _, a := range have {
 			own, ok := netip.AddrFromSlice(a.IP)
-			if own = own.Unmap(); !ok || own == address || own.IsLinkLocalUnicast() || a.Flags&(unix.IFA_F_SECONDARY|unix.IFA_F_DEPRECATED) != 0 {
+			if own = own.Unmap(); !ok || own == address || own.IsLinkLocalUnicast() || isFurther(a) {
 				continue
 			}
 			if near := a.Contains(address.AsSlice()); near || !host.IsValid() {

@@ -214,6 +214,9 @@ func (p *planner) create(w Workload, spec workload.Spec) Step {
 }
 
 func relabel(s *Step, w Workload, have api.Workload) {
+	if host := have.Labels[api.HostAddressLabel]; host != "" && w.Labels != nil { // it is a fact about the address, not a setting
+		w.Labels = w.Labels.With(map[string]string{api.HostAddressLabel: host})
+	}
 	changes := compare("label ", labelSettings(have.Labels), labelSettings(w.Labels))
 	if w.Labels == nil || len(changes) == 0 {
 		return

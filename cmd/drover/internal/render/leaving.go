@@ -163,6 +163,9 @@ func (r Released) notes() (all []reason.Reason) {
 	add(r.Error != "", r.Next, "%s", r.Error)
 	add(len(r.Points) > 0, "", "it loses its restore points on %s", strings.Join(r.Points, ", "))
 	add(r.Address != "" && r.AddressProblem == "", "", "%s keeps the address %s, which %s adds at each boot", r.Host, r.Address, cmp.Or(r.AddressUnit, "a new unit"))
+	for _, address := range r.Inherited {
+		add(true, "", "%s", inherited(address, address.Unit == ""))
+	}
 	add(r.AddressProblem != "", "add it to that host's network configuration", "%s has the address %s only until its next boot: %s", r.Host, r.Address, r.AddressProblem)
 	add(r.LostAddress != "", "let its clients use the address of "+r.Host, "it loses its address %s, which is in a cluster network", r.LostAddress)
 	add(len(r.LostPorts) > 0, "", "other hosts no longer lead to its port %s", strings.Join(r.LostPorts, ", "))

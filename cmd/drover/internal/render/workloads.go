@@ -218,10 +218,26 @@ func (v Removed) WriteText(w io.Writer) {
 	if v.Address != "" {
 		fmt.Fprintf(w, "its host has the address %s until the next boot; add it to that host's network configuration\n", v.Address)
 	}
+	for _, address := range v.Inherited {
+		fmt.Fprintln(w, inherited(address, false))
+	}
 	if v.Unit != "" {
 		fmt.Fprintf(w, "the hosts that it has left cannot start %s; to change that: drover rearm %s --host HOST\n", v.Unit, workload.ShellWord(v.Unit))
 	}
 	for _, host := range v.Unheard {
 		fmt.Fprintf(w, "%s could not be asked, and keeps what it has of it; later: drover rm %s --host %s\n", host, v.Workload, host)
 	}
+}
+
+// inherited says what becomes of a host's former address whose service is gone. isBrief leaves out how it is kept.
+func inherited(i api.Inherited, isBrief bool) string {
+	switch {
+	case i.Problem != "":
+		return fmt.Sprintf("%s does not keep the address %s: %s; add it to a host's network configuration", i.Host, i.Address, i.Problem)
+	case isBrief:
+		return fmt.Sprintf("%s keeps the address %s", i.Host, i.Address)
+	case i.Unit != "":
+		return fmt.Sprintf("%s keeps the address %s, which %s adds at each boot", i.Host, i.Address, i.Unit)
+	}
+	return fmt.Sprintf("%s is the own address of %s again", i.Address, i.Host)
 }

@@ -17,6 +17,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
@@ -226,7 +227,9 @@ func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 		if err := checkAddress(ctx, h, r.Spec); err != nil {
 			return err
 		}
-		u.Add(func(ctx context.Context) error { return h.Disconnect(ctx, r.Spec) })
+		if had, _ := network.HasAddress(h.Address(r.Spec).Addr()); !had || r.Spec.Network != "" { // else clients may be using it
+			u.Add(func(ctx context.Context) error { return h.Disconnect(ctx, r.Spec) })
+		}
 	}
 	if err := h.Address(r.Spec).Attach(ctx, false); err != nil {
 		return err

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 
+	"golang.org/x/sys/unix"
+
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/bootaddress"
+	"drover/worker/internal/network/netconfig"
 )
 
 // held is an address that the host holds on its own link, for a tree in the host's network.
@@ -29,6 +32,9 @@ func (a held) Attach(ctx context.Context, fenced bool) error {
 	if err == nil {
 		err = network.HoldAddress(ctx, a.link, a.prefix)
 	}
+	if err == nil {
+		a.shield()
+	}
 	if err != nil || had || fenced {
 		return err
 	}
@@ -36,6 +42,14 @@ func (a held) Attach(ctx context.Context, fenced bool) error {
 		return err
 	}
 	return a.announce(ctx, "") // neighbours may know the address from another host
+}
+
+// shield keeps the network's manager from removing the address. If that fails, a Checker still puts the address back.
+func (a held) shield() {
+	index, _ := network.HolderLink("", a.Addr())
+	if err := netconfig.KeepForeign(index, a.Addr()); err != nil {
+		a.host.Log.Warn("the network's manager may remove a workload's address for a moment", "workload", a.workload, "error", err)
+	}
 }
 
 func (a held) Detach(ctx context.Context) error {
@@ -64,8 +78,10 @@ func (a held) damage(host *network.State, s State) *damage {
 	switch has := len(host.Addresses[a.Addr()]) > 0; {
 	case s == withdrawn && has && a.canReturn():
 		return &damage{what: "the withdrawal of the address", repair: func(ctx context.Context) error { return network.DropAddress(ctx, a.Addr()) }}
-	case s == withdrawn, has:
+	case s == withdrawn:
 		return nil
+	case has:
+		return a.promotion(host)
 	}
 	return &damage{what: "the address", reveals: s == Published, repair: func(ctx context.Context) error {
 		if err := network.HoldAddress(ctx, a.link, a.prefix); err != nil || s != Published {
@@ -73,4 +89,22 @@ func (a held) damage(host *network.State, s State) *damage {
 		}
 		return a.Publish(ctx)
 	}}
+}
+
+// promotion finds an IPv4 address that has become the first of its subnet, because a manager has removed the host's own and
+// added it again. The host would make its connections from an address that moves away.
+func (a held) promotion(host *network.State) *damage {
+	held := host.Addresses[a.Addr()][0]
+	if a.Addr().Is6() || held.Flags&unix.IFA_F_SECONDARY != 0 {
+		return nil
+	}
+	for addr, all := range host.Addresses {
+		other := all[0]
+		isBehind := other.LinkIndex == held.LinkIndex && other.Flags&unix.IFA_F_SECONDARY != 0 &&
+			network.PrefixOf(other.IPNet).Masked() == network.PrefixOf(held.IPNet).Masked()
+		if isBehind && !a.host.Ledger.knows(addr) {
+			return &damage{what: "the place of the address", repair: func(context.Context) error { return network.PutFirst(other) }}
+		}
+	}
+	return nil
 }

@@ -57,6 +57,13 @@ func (l *Ledger) entry(a Address) *entry {
 	return l.of[at]
 }
 
+// knows reports whether a workload has had an address in the host's network.
+func (l *Ledger) knows(addr netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.of[location{"", addr}] != nil
+}
+
 // tracked is an Address that notes each call in a Ledger. The state is noted first, so a Checker completes a call that
 // has failed.
 type tracked struct {
