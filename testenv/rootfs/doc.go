@@ -30,6 +30,7 @@
 //   - web-server: Apache with PHP, WordPress, MariaDB, postfix, dovecot and bind9. file-server: Samba and its client.
 //   - web-server-offered, file-server-offered: the same packages, not installed; apt finds them in a local folder.
 //   - bird: BIRD 2.
+//   - ifupdown, network-manager: that manager of the network; the root file system has systemd-networkd.
 //   - ufw, firewalld: that firewall with Debian's defaults, in place of nftables.service; starts only under --systemd,
 //     and you have to open it (docs/network.md).
 //   - stress-ng, python-tests, postgresql-tests: the programs of `make soak JOB=suites` ([drover/testenv/e2e/suites]).

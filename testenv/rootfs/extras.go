@@ -46,6 +46,8 @@ var extras = []extra{
 	{name: FileServer, packages: fileServerPackages},
 	{name: "ufw", packages: []string{"ufw"}, args: []string{`--customize-hook=sed -i s/^ENABLED=no/ENABLED=yes/ "$1/etc/ufw/ufw.conf"`}},
 	{name: "firewalld", packages: []string{"firewalld"}},
+	{name: "ifupdown", packages: []string{"ifupdown"}},
+	{name: "network-manager", packages: []string{"network-manager"}},
 	{name: StressNG, packages: []string{"stress-ng"}},
 	{name: PythonTests, packages: []string{"python3", "libpython3.13-testsuite"}},
 	{name: PostgresTests, packages: []string{"postgresql-17", "bzip2"}, args: postgresTestsArgs}, // the server too, so that it is as new as the tests

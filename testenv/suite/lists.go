@@ -87,10 +87,11 @@ var aloneTests = testList{
 // slowTests take about two minutes or more beside others, with what they download and build on a fresh machine. One of
 // them would take a run of CI over its time, so QUICK=1 leaves them out.
 var slowTests = testList{
-	"testenv/e2e/compose": nil,
-	"testenv/e2e/kube":    nil,
-	"testenv/e2e/stock":   nil,
-	"testenv/vm":          nil,
+	"testenv/e2e/compose":     nil,
+	"testenv/e2e/hostaddress": nil,
+	"testenv/e2e/kube":        nil,
+	"testenv/e2e/stock":       nil,
+	"testenv/vm":              nil,
 
 	"testenv/e2e/networks": {"TestAnAdoptedServicePublishesItsPort"},
 	"testenv/e2e/programs": {

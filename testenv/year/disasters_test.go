@@ -16,8 +16,7 @@ const wipeCoordinator = "rm -rf /var/lib/drover-coordinator /etc/drover/coordina
 
 // identity returns the flags that give a member its name and address.
 func (m *machine) identity() string {
-	ip, _, _ := strings.Cut(m.Options.Address, "/")
-	return " --name " + m.Name + " --advertise " + ip + map[bool]string{false: ":7201", true: ":7202"}[m.Options.Systemd]
+	return " --name " + m.Name + " --advertise " + m.address() + map[bool]string{false: ":7201", true: ":7202"}[m.Options.Systemd]
 }
 
 // wipeWorker lets a worker join another cluster. It keeps its trees and points.

@@ -27,6 +27,9 @@
 // the last release. The project has an env_file, a bind mount, a health check, a one-shot service, and a stopped one
 // with a volume. After each round it gets a new image and `docker compose up -d`.
 //
+// The address of web is the own one of delta, which ifupdown configures, unless the year begins under the last release.
+// delta gets a spare whenever web is adopted there.
+//
 // gamma begins without the units and their program, and gets them from `drover prepare`, except under the last release.
 // It is also the only worker on which podman-restart.service does not start containers at a boot.
 //

@@ -116,6 +116,6 @@ func (w *world) leftovers() []string {
 	}
 	return slices.DeleteFunc(now.Diff(w.empty), func(line string) bool {
 		line, added := strings.CutPrefix(line, "+ ")
-		return !added || !telling.MatchString(line) || lasting.MatchString(line)
+		return !added || !telling.MatchString(line) || lasting.MatchString(line) || w.isInherited(line)
 	})
 }

@@ -22,6 +22,7 @@ type machine struct {
 	// booting keeps commands out of a host that still has this machine's root.
 	booting sync.RWMutex
 	disks   map[string]*disk.Small // of a worker: state and data
+	spare   string                 // see addressHost
 }
 
 // read calls do if the machine is up.

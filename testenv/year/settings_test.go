@@ -121,7 +121,7 @@ func (s *settling) portLeadsRight() *obstacle {
 	for _, name := range publishers(s.workloads) {
 		for _, m := range s.workers {
 			c := client{desk: s.desk}
-			c.address, _, _ = strings.Cut(m.Options.Address, "/")
+			c.address = m.address()
 			c.port = publishedPort
 			var who string
 			if l, err := c.dial(s.ctx); err == nil {

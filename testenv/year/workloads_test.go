@@ -138,7 +138,7 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 		}
 		line += " -- " + d.command(w.old)
 	}
-	return strings.Fields(line)
+	return append(strings.Fields(line), w.spareFlag(d, host)...)
 }
 
 // create starts a workload on a host that has its data, if it has any, and gives it to drover.
@@ -177,6 +177,7 @@ func (w *world) withAddresses(adoptAll []string) []string {
 		}
 		if !w.inNetwork(d) {
 			list = append(list, d.name+"="+d.address+"/24")
+			adoptAll = slices.Concat(adoptAll, w.spareFlag(d, ""))
 		} else if i := slices.Index(adoptAll, "--host"); i < 0 || !w.do(w.declaration(d, adoptAll[i+1], false)...).ok() {
 			return nil
 		}

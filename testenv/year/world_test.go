@@ -132,6 +132,9 @@ func open(t *testing.T, old bool) *world {
 		w.manager = "docker"
 	}
 	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{w.manager}}
+	if w.movesHostAddress() {
+		o.WithOn = map[string][]string{addressHost: {"ifupdown"}}
+	}
 	server := hosttest.Build(t, "./testenv/victims/ledger")
 	var err error
 	if old {
@@ -164,6 +167,7 @@ func open(t *testing.T, old bool) *world {
 		hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
 	}
 	fixture.Check(t, w.strip())
+	fixture.Check(t, w.giveHostAddress())
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fixture.Check(t, err)
 

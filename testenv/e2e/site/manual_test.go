@@ -31,7 +31,7 @@ func TestTheManualLeadsASiteToABareHost(t *testing.T) {
 	manual := hosttest.Commands(t, "replace-a-host.md", "Moving the services")[0]
 	said := ""
 	for command := range strings.Lines(manual) {
-		said += s.typeIn(t, strings.ReplaceAll(command, "10.0.0.50", address))
+		said += s.typeIn(t, strings.ReplaceAll(command, "10.0.0.5/24 --spare 10.0.0.99", address+"/24")) // as it says for a second address
 	}
 	if commands := strings.Count(manual, "drover "); commands > 3 || !strings.Contains(said, "shop-report.timer") || !strings.Contains(said, "shop-backup") {
 		t.Errorf("the manual has %d commands, or they do not name both jobs", commands)
