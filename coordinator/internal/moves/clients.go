@@ -83,7 +83,7 @@ func (s *set) withAddresses(m member) []workerapi.Finding {
 			all[i].Mend = "let them use " + addr.String() + ", the address of the set, and wait two minutes"
 		case !s.hasAddressOnHost():
 			first := s.members[slices.IndexFunc(s.members, member.needsAddress)]
-			all[i].Mend = "for an address that serves the whole set, " + first.Spec.UpdateWith("--address ADDRESS/PREFIX") + ", and let its clients use that"
+			all[i].Mend = "for an address that serves the whole set, " + first.Spec.UpdateWith("--address ADDRESS/PREFIX") + ", and let its clients use that; with --spare, it can be the host's own"
 		}
 	}
 	return all

@@ -65,7 +65,7 @@ func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, ne
 // checkWithoutAddress warns of the ports of a workload that has no address. The address of another member of its set may
 // serve them, which only a coordinator knows. The finding has errs.PortsStay unless a client uses the host's own address.
 func checkWithoutAddress(f *base.Findings, spec workload.Spec, ports, tied []int, visits []visit, here []peers.Workload) {
-	advice := "for an address of its own, " + spec.UpdateWith("--address ADDRESS/PREFIX") + ", and let its clients use that"
+	advice := "for an address of its own, " + spec.UpdateWith("--address ADDRESS/PREFIX") + ", and let its clients use that; with --spare, it can be the host's own"
 	lost := slices.DeleteFunc(withoutTies(slices.Clone(visits), spec.Name, here), func(v visit) bool { return v.at.Addr().IsLoopback() })
 	otherHasAddress := slices.ContainsFunc(here, func(w peers.Workload) bool { return w.Address.IsValid() })
 	if len(lost) > 0 && otherHasAddress {
