@@ -63,7 +63,7 @@ func (s *settling) strangerStaysOut() *obstacle {
 		for _, decision := range opened {
 			s.try("update", c.name, "--revoke", decision)
 		}
-		owner, _, _ := strings.Cut(s.machine(w.Owner).Options.Address, "/")
+		owner := s.machine(w.Owner).address()
 		switch {
 		case !s.strangerReaches(owner + ":7202"):
 			return hindered(5, "the stranger does not even reach the worker of %s", w.Owner)

@@ -26,7 +26,9 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 	pr.node.Read(func(s *record.State) {
 		p.RecoveryKey = s.RecoveryKey
 		c.Labels = maps.Clone(s.Workloads[a.Workload].Labels)
-		maps.DeleteFunc(c.Labels, func(key, _ string) bool { return key != api.SetLabel && key != api.ProjectLabel && key != api.HostAddressLabel })
+		maps.DeleteFunc(c.Labels, func(key, _ string) bool {
+			return key != api.SetLabel && key != api.ProjectLabel && key != api.HostAddressLabel
+		})
 		c.Protection, err = json.Marshal(s.Workloads[a.Workload].Protection)
 	})
 	if err == nil && p.RecoveryKey != "" {
