@@ -244,14 +244,16 @@ func (l *link) global(v6 bool) (all []netip.Addr) {
 	return all
 }
 
-// hooks reports whether a link's packets pass the ingress hook of one of some devices, whose names may end in "*".
-func (l *link) hooks(devices []string) bool {
-	return slices.ContainsFunc(append([]string{l.name}, l.lower...), func(name string) bool {
-		return slices.ContainsFunc(devices, func(device string) bool {
-			matches, _ := path.Match(device, name)
-			return matches
-		})
-	})
+// among returns the first of some devices that a link's packets pass, or "". Their names may end in "*".
+func (l *link) among(devices []string) string {
+	for _, name := range append(slices.Clone(l.lower), l.name) {
+		for _, device := range devices {
+			if matches, _ := path.Match(device, name); matches {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 // inner returns the addresses of this host's own containers and machines.

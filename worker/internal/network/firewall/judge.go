@@ -112,7 +112,8 @@ func (h *Host) inward(w *walk, s stage, forward *Forward, by *link, in flows) fl
 	w.isTracked, w.isForwarded = false, forward != nil && forward.To == w.asked
 	for _, c := range h.chains {
 		isIngress := c.family == unix.NFPROTO_NETDEV && c.hook == unix.NF_NETDEV_INGRESS || c.family == unix.NFPROTO_INET && c.hook == inetIngress
-		if isIngress && by.hooks(c.devices) {
+		if device := by.among(c.devices); isIngress && device != "" {
+			w.in = h.linkNamed(device) // it may be below the link
 			in = w.through(c, in)
 		}
 	}
