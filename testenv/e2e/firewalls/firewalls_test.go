@@ -33,14 +33,14 @@ const (
 )
 
 // firewall is an extra, the section of the manual with the same name, and what an administrator types besides.
-type firewall struct{ name, openServices, closeTunnel, reload string }
+type firewall struct{ name, openServices, reload string }
 
 func TestWorkloadsMoveBetweenHostsWithUfw(t *testing.T) {
-	testMoves(t, firewall{"ufw", "ufw allow 7001,7002/tcp", "ufw delete allow 7203/udp", "ufw reload"})
+	testMoves(t, firewall{"ufw", "ufw allow 7001,7002/tcp", "ufw reload"})
 }
 
 func TestWorkloadsMoveBetweenHostsWithFirewalld(t *testing.T) {
-	testMoves(t, firewall{"firewalld", "firewall-cmd --permanent --add-port 7001-7002/tcp", "firewall-cmd --remove-port 7203/udp", "firewall-cmd --reload"})
+	testMoves(t, firewall{"firewalld", "firewall-cmd --permanent --add-port 7001-7002/tcp", "firewall-cmd --reload"})
 }
 
 func testMoves(t *testing.T, f firewall) {
@@ -66,8 +66,6 @@ func testMoves(t *testing.T, f firewall) {
 	}
 
 	t.Log("beta is opened as the doctor says")
-	hosttest.Shell(t, c.Beta.Host, f.closeTunnel)
-	followAdvice(t, c, "7203/udp")
 	followAdvice(t, c, "drover-+")
 
 	inNetwork := func(name string, port uint16) string {

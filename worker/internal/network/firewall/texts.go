@@ -137,7 +137,7 @@ func opening(d Difference, causes []cause) string {
 	var commands []string
 	for _, c := range causes {
 		for _, source := range sources {
-			if command := openingOf(c, d.Door, source); !slices.Contains(commands, command) {
+			if command := openingOf(c, d.Door, source); command != "" && !slices.Contains(commands, command) {
 				commands = append(commands, command)
 			}
 		}
@@ -148,7 +148,7 @@ func opening(d Difference, causes []cause) string {
 	return strings.Join(commands, "; ")
 }
 
-// openingOf returns the command that lets the packets between a source and a door past a cause.
+// openingOf returns the command that lets the packets between a source and a door past a cause, or "" if none is known.
 func openingOf(c cause, d Door, source string) string {
 	base, protocol, port := c.base, d.Of().protocol(), d.Port
 	isForward := base.hook == unix.NF_INET_FORWARD
@@ -164,6 +164,8 @@ func openingOf(c cause, d Door, source string) string {
 		family := map[bool]string{false: "ipv4", true: "ipv6"}[d.V6]
 		return fmt.Sprintf("firewall-cmd --permanent --zone %s --add-rich-rule 'rule priority=-32768 family=%s source address=%s port port=%d protocol=%s accept'",
 			workload.ShellWord(c.zone), family, source, port, protocol)
+	case base.table == "firewalld": // only its daemon can change the table, and the zones or policies are the operator's choice
+		return ""
 	case !c.isAnswer && (c.rule == nil && base.jumpsToUFW() || c.isInUFW("after", "skip", "reject", "user")):
 		ufw := map[bool]string{false: "ufw", true: "ufw route"}[isForward]
 		allow := fmt.Sprintf("allow proto %s from %s to any port %d", protocol, source, port)

@@ -138,10 +138,14 @@ type obstacle struct{ what, fix string }
 func obstaclesOf(d firewall.Difference, source, host string) (all []obstacle) {
 	join := func(rules []string) string { return strings.Join(rules, " and ") }
 	if len(d.ShutOut) > 0 {
+		fix := "open it on " + host + ", also for its next boot"
+		if d.Opening != "" {
+			fix += ", such as with: " + d.Opening
+		}
 		closes := map[bool]string{false: "may close", true: "closes"}[d.IsCertain]
 		all = append(all, obstacle{
 			fmt.Sprintf("%s %s port %s to %s, unlike %s: %s", host, closes, d.Of(), d.ShutOut, source, join(d.Blockers)),
-			fmt.Sprintf("open it on %s, also for its next boot, such as with: %s", host, d.Opening),
+			fix,
 		})
 	}
 	if len(d.Unsure) > 0 {
