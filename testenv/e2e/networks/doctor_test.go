@@ -1,7 +1,9 @@
 package networks
 
 import (
+	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,12 +52,16 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 		s := s.with(t)
 		s.drover("network encryption off")
 		s.reach(alpha, web)
-		mac := strings.Fields(fixture.Sh(t, beta, "ip -br link show drover-vx"))[2]
-		fixture.Sh(t, s.Client, "ip link add vx type vxlan id 7203 dstport 4789 remote "+addressOf(beta)+"; ip link set vx up; ip addr add 198.19.9.9/32 dev vx;"+
-			"ip route add 10.88.0.1 dev vx; ip neigh add 10.88.0.1 lladdr "+mac+" dev vx")
+		mac, err := net.ParseMAC(strings.Fields(fixture.Sh(t, beta, "ip -br link show drover-vx"))[2])
+		fixture.Check(t, err)
 		fixture.Sh(t, beta, "nft add table ip count; nft add chain ip count c '{ type filter hook prerouting priority -400; }';"+
 			"nft add rule ip count c ip saddr "+addressOf(s.Client)+" udp dport 4789 counter; nft add rule ip count c ip saddr 198.19.9.9 counter")
-		fixture.Sh(t, s.Client, "ping -c 3 -i 0.01 -W 0.1 10.88.0.1 || true")
+		c, err := s.Client.Dial(t.Context(), "udp", s.door("beta", 4789))
+		fixture.Check(t, err)
+		defer c.Close()
+		vxlan, ipv4 := []byte{8, 0, 0, 0, 0, 7203 >> 8, 7203 & 0xff, 0}, []byte{0x45, 0, 0, 20, 0, 0, 0, 0, 64, 253, 0xa0, 0x78, 198, 19, 9, 9, 10, 88, 0, 1}
+		_, err = c.Write(slices.Concat(vxlan, mac, []byte{2, 0, 0, 0, 0, 9, 8, 0}, ipv4))
+		fixture.Check(t, err)
 		hosttest.Eventually(t, "its packets arrive", func() bool {
 			return !strings.Contains(fixture.Sh(t, beta, "nft list table ip count"), "4789 counter packets 0")
 		})
