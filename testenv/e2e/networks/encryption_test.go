@@ -97,9 +97,10 @@ func TestNobodyReadsOrEntersTheTunnel(t *testing.T) {
 			t.Error("the capture does not see a plain tunnel either")
 		}
 		s.goOn(open...)
+		t.Logf("a client has waited for %v", open[0].gap())
+		s.remove(removal{"the members", "nft flush set ip drover-networks members", "nft list set ip drover-networks members | grep -q 10.77"})
 		s.drover("network encryption on")
 		staysSecret(t)
-		t.Logf("a client has waited for %v", open[0].gap())
 	})
 	t.Run("a removed host loses its access", func(t *testing.T) {
 		s := s.with(t)

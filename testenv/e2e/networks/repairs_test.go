@@ -69,7 +69,7 @@ var settled = []removal{
 	{"the link to a macvlan", "inside own ip link del drover-host", "ip route show 10.77.0.60 | grep -q drover"},
 	{"a chain of the networks", "nft flush chain ip drover-networks closed", "drops ip drover-networks closed"},
 	{"the published ports", "nft flush map ip drover-networks published", "nft list map ip drover-networks published | grep -q 7000"},
-	{"the members", "nft flush set ip drover-networks members", "nft list set ip drover-networks members | grep -q 10.77"},
+	{"the WireGuard link", "inside network.tunnel ip link del drover-wg", "inside network.tunnel ip address show drover-wg | grep -q 198.19"},
 	{"the route to another host's workload", "ip route del 172.16.128.3 metric 20", "ip route show 172.16.128.3 | grep -q 'metric 20'"},
 	{"the route to a workload here", "ip route del 172.16.128.1 metric 10", "ip route show 172.16.128.1 | grep -q 'metric 10'"},
 	{"the route to a range", "ip route del 172.16.128.0/20", "ip route show 172.16.128.0/20 | grep -q unreachable"},
