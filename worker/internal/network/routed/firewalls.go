@@ -14,7 +14,7 @@ import (
 )
 
 // firewall has the commands that open a host's firewall for the networks, also after a reload and a boot where it can.
-// docs/network.md has the same.
+// docs/firewalls.md has the same.
 type firewall struct {
 	forward  string // lets it forward from and to the links of the networks
 	openPort string // a format that takes a UDP port; "" if the firewall is unknown
