@@ -36,11 +36,12 @@ var elsewhere = map[string]string{
 
 	"drover discover":                                                  "TestAHostsServicesAreFoundAndAdopted",
 	"drover discover alpha --own":                                      "TestAHostsServicesAreFoundAndAdopted",
-	"drover adopt --all --dry-run":                                     "TestAHostsServicesAreFoundAndAdopted",
 	"drover host keep alpha exim4 'backup-*'":                          "cmd/drover, discover.txtar",
 	"drover host keep alpha exim4 --remove":                            "cmd/drover, discover.txtar",
 	"drover cluster unmanaged refuse":                                  "cmd/drover, discover.txtar",
 	"drover cluster unmanaged --own 'zabbix-agent*' --not-own rpcbind": "cmd/drover, discover.txtar",
+
+	"drover adopt --all --address nginx=10.0.0.5/24 --spare 10.0.0.99 --dry-run": "testenv/e2e/hostaddress",
 
 	"drover release --all --dry-run": "cmd/drover, leaving.txtar",
 	"drover release --all":           "cmd/drover, leaving.txtar",

@@ -105,7 +105,8 @@ var (
 	telling = regexp.MustCompile(`^(alpha|beta|gamma|delta): (process \d+ .*(ledger|drover|criu|conmon)|cgroup .*(drover/[^_]|libpod|docker-|drill)|` +
 		`mount .*(drover|netns/|merged)|network namespace|link |address 10\.77|table .*drover|file /var/lib/drover/(points|drills)/.|file /run/drover/.*/.)`)
 	// lasting matches those of them that are there without any workload.
-	lasting = regexp.MustCompile(`drover worker|link (podman|docker)0|guard.lock|drover-(vx|in|networks)\b|"drover networks"`)
+	lasting = regexp.MustCompile(`drover worker|link (podman|docker)0|guard.lock|drover-(vx|in|networks)\b|"drover networks"|` +
+		`keeper tunnel|network\.tunnel`)
 )
 
 // leftovers lists what the workers' hosts have, and had not before the first workload.

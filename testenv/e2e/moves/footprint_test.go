@@ -25,9 +25,10 @@ type footprint struct {
 const spare = 12
 
 // expected are things that come and stay by design: Raft's snapshots, which come when they come, and the memory of a workload's
-// epoch; and drover's own empty cgroups, which a reboot takes along.
+// epoch; and drover's own empty cgroups, which a reboot takes along, as it does the tunnel's process.
 func expected(thing string) bool {
-	return strings.Contains(thing, "/drover-coordinator/snapshots/") || strings.Contains(thing, "file /var/lib/drover/workloads/") ||
+	return strings.Contains(thing, "drover keeper tunnel") || strings.Contains(thing, "network.tunnel") ||
+		strings.Contains(thing, "/drover-coordinator/snapshots/") || strings.Contains(thing, "file /var/lib/drover/workloads/") ||
 		strings.HasSuffix(thing, ": cgroup /drover/") || strings.HasSuffix(thing, ": cgroup /drover/_keepers/")
 }
 
