@@ -108,7 +108,7 @@ type TunnelKeysRotate struct{}
 func (TunnelKeysRotate) kind() Type      { return TypeTunnelKeysRotate }
 func (TunnelKeysRotate) subject() string { return "" }
 
-func (TunnelKeysRotate) apply(s *State, c meta) error {
+func (TunnelKeysRotate) apply(s *State, c meta) error { //nolint:unparam // it implements Change
 	s.Routing.Tunnel.Rotation = max(s.Routing.Tunnel.Rotation+1, uint64(c.time.UnixMilli()))
 	s.rerouted(reroute{})
 	return nil

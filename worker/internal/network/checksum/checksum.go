@@ -15,8 +15,9 @@ func Of(from, to netip.Addr, protocol byte, message []byte) uint16 {
 // Add adds the 16-bit words of b to a sum. Only the last part of a message may have an odd length.
 func Add(sum uint16, b []byte) uint16 {
 	// The sum does not depend on the order of the bytes in a word, or on the words' width, if carries are added back.
-	total, carry := uint64(bits.ReverseBytes16(sum)), uint64(0)
+	total := uint64(bits.ReverseBytes16(sum))
 	for ; len(b) >= 32; b = b[32:] {
+		var carry uint64
 		total, carry = bits.Add64(total, binary.LittleEndian.Uint64(b), 0)
 		total, carry = bits.Add64(total, binary.LittleEndian.Uint64(b[8:]), carry)
 		total, carry = bits.Add64(total, binary.LittleEndian.Uint64(b[16:]), carry)

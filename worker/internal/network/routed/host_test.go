@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv(inside) != "" {
 		if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil { // for the tunnel's socket
-			panic(err)
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
 		}
 		os.Exit(m.Run())
 	}

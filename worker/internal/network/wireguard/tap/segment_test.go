@@ -32,7 +32,8 @@ func largeSegment(is6 bool, sequence uint32, flags byte, data []byte) segment {
 
 func partsOf(large segment, each int) (packets [][]byte) {
 	for isLast := false; !isLast; {
-		part, size := make([]byte, maxHeaders+each), 0
+		var size int
+		part := make([]byte, maxHeaders+each)
 		size, isLast = large.split(part, len(packets), each)
 		packets = append(packets, part[:size])
 	}
