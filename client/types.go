@@ -57,6 +57,8 @@ type (
 	Fallback = workload.Fallback
 	// Port is a published port of a workload.
 	Port = workload.Port
+	// ClosedPort is a port that drover keeps closed to the clients that a workload's former host has kept out.
+	ClosedPort = workload.ClosedPort
 	// Network is a cluster network.
 	Network = routes.Network
 	// Announce says how the network outside learns where an address is.
