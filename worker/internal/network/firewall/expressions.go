@@ -159,6 +159,7 @@ func (c *compiler) operation(e expression) operation {
 		if e.number(unix.NFTA_NAT_TYPE) == unix.NFT_NAT_DNAT {
 			c.translate(e, unix.NFTA_NAT_REG_ADDR_MIN, unix.NFTA_NAT_REG_PROTO_MIN)
 		}
+		return translates(e.number(unix.NFTA_NAT_FAMILY))
 	case "redir":
 		c.translate(e, 0, unix.NFTA_REDIR_REG_PROTO_MIN)
 	case "match":
@@ -186,6 +187,17 @@ func (c *compiler) translate(e expression, addressIn, portIn uint16) {
 	addr, _ := netip.AddrFromSlice(c.constants[e.register(addressIn)])
 	port := append(slices.Clone(c.constants[e.register(portIn)]), 0, 0)
 	c.rule.translates = netip.AddrPortFrom(addr, binary.BigEndian.Uint16(port))
+}
+
+// translates returns the operation of NAT for a family. In a table for both IP versions, such as podman's, the kernel skips it
+// for a packet of the other one.
+func translates(family uint32) operation {
+	takes := decides(verdict{kind: undecided})
+	return func(r *run) {
+		if family == unix.NFPROTO_INET || (family == unix.NFPROTO_IPV6) == r.asked.Addr().Is6() {
+			takes(r)
+		}
+	}
 }
 
 func payload(e expression) operation {
