@@ -35,15 +35,14 @@ func newGround(t *testing.T, o cluster.Options) *ground {
 	return g
 }
 
-// remember takes the footprint that nothingLeft compares with. A small tree first moves there and back, so that the
+// remember takes the footprint that nothingLeft compares with. A small tree first visits every host, so that the
 // daemons have what they make once and keep: their connections, directories and cgroups.
 func (g *ground) remember(t *testing.T) *ground {
 	t.Helper()
-	first, last := g.Workers[0].Name, g.Workers[len(g.Workers)-1].Name
 	// A worker loads its two BPF readers for the first process with so many descriptors, and keeps them.
-	g.Do(t, "run", "warm", "--host", first, "--", "bash", "-c", "ulimit -Sn 2048; for _ in {1..1024}; do exec {fd}<&0; done; exec sleep infinity")
-	for _, to := range []string{last, first} {
-		g.Move(t, "warm", to, "--probation", "50ms")
+	g.Do(t, "run", "warm", "--host", g.Workers[0].Name, "--", "bash", "-c", "ulimit -Sn 2048; for _ in {1..1024}; do exec {fd}<&0; done; exec sleep infinity")
+	for i := range g.Workers {
+		g.Move(t, "warm", g.Workers[(i+1)%len(g.Workers)].Name, "--probation", "50ms")
 	}
 	g.Do(t, "rm", "--force", "warm")
 	g.before = g.footprint(t)
