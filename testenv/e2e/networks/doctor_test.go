@@ -68,6 +68,7 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 		if counted := fixture.Sh(t, beta, "nft list table ip count"); !strings.Contains(counted, "198.19.9.9 counter packets 0") {
 			t.Errorf("they have left the tunnel: %s", counted)
 		}
+		s.drover("network encryption on")
 	})
 	t.Run("a range that a host uses is refused, or else is a problem", func(t *testing.T) {
 		s := s.with(t)
