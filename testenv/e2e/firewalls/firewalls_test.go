@@ -33,14 +33,14 @@ const (
 )
 
 // firewall is an extra, the section of the manual with the same name, and what an administrator types besides.
-type firewall struct{ name, openServices, reload string }
+type firewall struct{ name, openServices, closeTunnel, reload string }
 
 func TestWorkloadsMoveBetweenHostsWithUfw(t *testing.T) {
-	testMoves(t, firewall{"ufw", "ufw allow 7001,7002/tcp", "ufw reload"})
+	testMoves(t, firewall{"ufw", "ufw allow 7001,7002/tcp", "ufw delete allow 7203/udp", "ufw reload"})
 }
 
 func TestWorkloadsMoveBetweenHostsWithFirewalld(t *testing.T) {
-	testMoves(t, firewall{"firewalld", "firewall-cmd --permanent --add-port 7001-7002/tcp", "firewall-cmd --reload"})
+	testMoves(t, firewall{"firewalld", "firewall-cmd --permanent --add-port 7001-7002/tcp", "firewall-cmd --remove-port 7203/udp", "firewall-cmd --reload"})
 }
 
 func testMoves(t *testing.T, f firewall) {
@@ -66,6 +66,10 @@ func testMoves(t *testing.T, f firewall) {
 	}
 
 	t.Log("beta is opened as the doctor says")
+	c.Do(t, "network", "encryption", "off") // a firewall takes WireGuard's datagrams for answers to its own host's
+	hosttest.Shell(t, c.Beta.Host, f.closeTunnel)
+	followAdvice(t, c, "7203/udp")
+	c.Do(t, "network", "encryption", "on")
 	followAdvice(t, c, "drover-+")
 
 	inNetwork := func(name string, port uint16) string {

@@ -78,6 +78,18 @@ func TestWhatTwoFirewallsDifferIn(t *testing.T) {
 	}
 }
 
+func TestATranslationInATableForBothIPVersionsConcernsOne(t *testing.T) {
+	s, container := newSite(t), serviceAt(netip.Addr{})
+	container.IsContainer = true
+	s.set(s.source, netip.Addr{}, `nft 'add table inet n; add chain inet n in { type nat hook prerouting priority dstnat; }
+		add rule inet n in tcp dport 80 dnat ip to 10.78.0.100:8080'`)
+	for _, r := range s.survey(s.source, container, nil).Doors {
+		if isTranslated := r.Forward != nil; isTranslated != (r.Port == 80 && !r.V6) {
+			t.Errorf("%+v is translated: %t", r.Door, isTranslated)
+		}
+	}
+}
+
 func TestAProbeFindsWhatTheRulesDoNotShowAndNothingAnswersIt(t *testing.T) {
 	s := newSite(t)
 	a := s.survey(s.source, serviceAt(netip.Addr{}), nil)
@@ -100,6 +112,32 @@ func TestAProbeFindsWhatTheRulesDoNotShowAndNothingAnswersIt(t *testing.T) {
 		t.Errorf("not each port is tried, or a probe has reached a socket: %+v", trials)
 	}
 	shell(t, s.target.Host, `nft list ruleset; ip link; [ $(nft list chain inet site out | grep -c 'packets 0 ') = 3 ]; ! (nft list tables; ip link) | grep drover`)
+}
+
+func TestAProbeToADoorBehindALinkMeetsOnlyWhatComesBeforeRouting(t *testing.T) {
+	s := newSite(t)
+	s.set(s.target, netip.Addr{}, input("drop"))
+	shell(t, s.target.Host, `ip link add sink type veth; tc qdisc add dev eth0 ingress
+		tc filter add dev eth0 ingress protocol ip u32 match ip dport 80 0xffff action mirred egress redirect dev sink`)
+	var a Access
+	for _, p := range servedPorts {
+		to := &Forward{To: netip.AddrPortFrom(at("172.17.0.2"), p.Number), Link: "docker0"}
+		a.Doors = append(a.Doors, Reach{Door: Door{Port: p.Number, UDP: p.UDP, Forward: to}})
+	}
+	var trials []Trial
+	read := s.read(s.target)
+	within(t, s.target.Host, func() (err error) {
+		trials, err = read.Try(t.Context(), a)
+		return err
+	})
+	for _, trial := range trials {
+		if trial.Passed != (trial.Port != 80) {
+			t.Errorf("%+v", trial)
+		}
+	}
+	if len(trials) != len(servedPorts) || len(s.target.take()) > 0 {
+		t.Errorf("not each port is tried, or a probe has reached a socket: %+v", trials)
+	}
 }
 
 func TestAGuardOutlastsAFlushAndLetsAnswersIn(t *testing.T) {

@@ -15,6 +15,10 @@ const trackingPriority, dnatPriority = -200, -100
 // inetIngress is NF_INET_INGRESS.
 const inetIngress = 5
 
+func (c *chain) isIngress() bool {
+	return c.family == unix.NFPROTO_NETDEV && c.hook == unix.NF_NETDEV_INGRESS || c.family == unix.NFPROTO_INET && c.hook == inetIngress
+}
+
 // judgement is what a firewall does with the clients of one door.
 type judgement struct {
 	closed, doubtful Clients
@@ -111,8 +115,7 @@ func (h *Host) inward(w *walk, s stage, forward *Forward, by *link, in flows) fl
 	w.stage, w.server, w.in, w.out = s, w.asked, by, nil
 	w.isTracked, w.isForwarded = false, forward != nil && forward.To == w.asked
 	for _, c := range h.chains {
-		isIngress := c.family == unix.NFPROTO_NETDEV && c.hook == unix.NF_NETDEV_INGRESS || c.family == unix.NFPROTO_INET && c.hook == inetIngress
-		if device := by.among(c.devices); isIngress && device != "" {
+		if device := by.among(c.devices); c.isIngress() && device != "" {
 			w.in = h.linkNamed(device) // it may be below the link
 			in = w.through(c, in)
 		}

@@ -25,6 +25,9 @@ import (
 // takes the path of any other packet. A table of the trial drops it after all other chains, before a socket or the connection
 // tracker can keep anything of it, and also drops what a firewall answers. The probes of a trial have a random token, by which
 // that table tells them from all other packets.
+//
+// The link of a container or of a cluster network's service comes only with the service. So a probe to a door behind one ends
+// when the host has routed it, before the rules for input, which its clients never meet.
 
 const (
 	probesOfDoor = 3 // a client may be banned just now
@@ -49,10 +52,40 @@ type probe struct {
 }
 
 // Try sends probes to each door that the rules seem to leave open for its clients. The service's own address is not here yet, so
-// the probes go to the host's, if the rules treat that alike. A door behind another link is not tried.
-func (h *Host) Try(ctx context.Context, a Access) (trials []Trial, err error) {
-	var probes []probe
+// the probes go to the host's, if the rules treat that alike.
+func (h *Host) Try(ctx context.Context, a Access) ([]Trial, error) {
+	if !h.HasRules() {
+		return nil, nil
+	}
+	var here, behindLinks []Reach
 	for _, r := range a.Doors {
+		if r.Forward == nil {
+			here = append(here, r)
+		} else {
+			behindLinks = append(behindLinks, r)
+		}
+	}
+	trials, err := h.try(ctx, here, math.MaxInt32-1)
+	if err != nil {
+		return nil, err
+	}
+	more, err := h.beforeRouting().try(ctx, behindLinks, math.MinInt32+1)
+	return append(trials, more...), err
+}
+
+// beforeRouting returns the host with only the chains that a packet meets before it is routed.
+func (h *Host) beforeRouting() *Host {
+	early := *h
+	early.chains = slices.DeleteFunc(slices.Clone(h.chains), func(c *chain) bool {
+		return !c.isIngress() && c.family != unix.NFPROTO_BRIDGE && c.hook != unix.NF_INET_PRE_ROUTING
+	})
+	return &early
+}
+
+// try sends probes to some doors, and catches them at that priority among the chains for input.
+func (h *Host) try(ctx context.Context, doors []Reach, caughtAt nftables.ChainPriority) (trials []Trial, err error) {
+	var probes []probe
+	for _, r := range doors {
 		if some := h.probesOf(r, len(trials)); len(some) > 0 {
 			trials, probes = append(trials, Trial{Door: r.Door, Client: some[0].client, Link: some[0].by.name}), append(probes, some...)
 		}
@@ -60,7 +93,7 @@ func (h *Host) Try(ctx context.Context, a Access) (trials []Trial, err error) {
 	if len(probes) == 0 {
 		return nil, nil
 	}
-	c, err := newCatcher()
+	c, err := newCatcher(caughtAt)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +125,9 @@ func (h *Host) Try(ctx context.Context, a Access) (trials []Trial, err error) {
 
 // probesOf chooses clients whose packets the host would accept, and that no rule would count against them.
 func (h *Host) probesOf(r Reach, trial int) (all []probe) {
-	if !h.HasRules() || r.Forward != nil || r.IsUnused {
-		return nil
+	var unroutable Clients // the kernel drops a packet from an address of a cluster network that no service has
+	for _, n := range h.networks {
+		unroutable = unroutable.Union(ClientsIn(n.Range))
 	}
 	for _, way := range h.ways(r.V6) {
 		servers := way.global(r.V6)
@@ -101,9 +135,9 @@ func (h *Host) probesOf(r Reach, trial int) (all []probe) {
 			continue
 		}
 		at := r.Door
-		at.Address = servers[0]
+		at.Address, at.Forward = servers[0], nil
 		j := h.judge(at, addresses{})
-		clients := h.needed(r).Within(way.routed).Minus(j.closed).Minus(j.doubtful).Minus(j.counted).Minus(h.own())
+		clients := h.needed(r).Within(way.routed).Minus(j.closed).Minus(j.doubtful).Minus(j.counted).Minus(h.own()).Minus(unroutable)
 		for _, p := range way.addresses {
 			if p.Bits() < p.Addr().BitLen()-1 {
 				clients = clients.Minus(clientsAt(p.Masked().Addr(), lastOf(p)))
@@ -128,7 +162,7 @@ type catcher struct {
 	remove func() error
 }
 
-func newCatcher() (*catcher, error) {
+func newCatcher(atInput nftables.ChainPriority) (*catcher, error) {
 	c := &catcher{token: make([]byte, 4), taps: map[*link]*os.File{}}
 	_, _ = rand.Read(c.token) // it never fails
 	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-trial-" + rand.Text()[:8]}
@@ -150,7 +184,7 @@ func newCatcher() (*catcher, error) {
 		nft.LoadPort(nft.Source, 1), &expr.Dynset{SrcRegKey: 1, SetName: c.caught.Name, SetID: c.caught.ID, Operation: unix.NFT_DYNSET_OP_ADD},
 	})
 	const icmpHeader, ipv4Header, ipv6Header = 8, 20, 40
-	chain("input", nftables.ChainHookInput, math.MaxInt32-1, note, isProbe)
+	chain("input", nftables.ChainHookInput, atInput, note, isProbe)
 	chain("forward", nftables.ChainHookForward, math.MinInt32+1, note, isProbe) // the port is published, and leads to the source
 	chain("answers", nftables.ChainHookOutput, math.MinInt32+1,
 		slices.Concat(nft.IsTCP, nft.TransportHeaderHas(8, rawnl.BE32(rawnl.Uint32BE(c.token)+1))), // it acknowledges a probe
