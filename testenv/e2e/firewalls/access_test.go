@@ -92,6 +92,17 @@ func (s site) refusal(t *testing.T, name, to string) (f workerapi.Finding, has b
 	return all[i], true
 }
 
+// probes checks that the doctor has sent a probe to a port on beta.
+func (s site) probes(t *testing.T, name, port string) {
+	t.Helper()
+	all := fixture.Read(t, s.Cluster, func(c *client.Client, ctx context.Context) (api.DoctorReport, error) {
+		return c.Doctor(ctx, name, "beta")
+	}).Findings
+	if !slices.ContainsFunc(all, func(f workerapi.Finding) bool { return strings.Contains(f.Detail, "probes have passed to "+port) }) {
+		t.Errorf("no probe has passed to port %s of %s: %+v", port, name, all)
+	}
+}
+
 // open checks that the doctor refuses a host and prints a rule, and runs its commands there until it no longer does.
 func (s site) open(t *testing.T, name string, to *cluster.Member, rule string) {
 	t.Helper()
@@ -119,7 +130,7 @@ func (s site) decide(t *testing.T, advice string) {
 	s.Do(t, strings.Fields(command)...)
 }
 
-const noTraces = `[ -z "$(nft list tables | grep drover-access; find /etc /var/lib/drover -name drover-access.\* -o -name access.json)" ]`
+const noTraces = `[ -z "$(nft list tables | grep drover-access; find /etc /var/lib/drover -name \*drover-access.\* -o -name access.json)" ]`
 
 func TestARestrictionFollowsItsServiceUntilItIsLifted(t *testing.T) {
 	s := newSite(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}})
@@ -140,6 +151,10 @@ func TestARestrictionFollowsItsServiceUntilItIsLifted(t *testing.T) {
 	fixture.AwaitSh(t, s.Beta.Host, "the table is back", "nft list table inet drover-access")
 	hosttest.Shell(t, s.Beta.Host, "systemctl disable --now drover-worker")
 	s.onlyFriendReaches(t, "without the worker", service)
+	for _, verb := range []string{"restart", "reload"} {
+		hosttest.Shell(t, s.Beta.Host, "systemctl "+verb+" nftables")
+		s.onlyFriendReaches(t, "after a "+verb+" of nftables without the worker", service)
+	}
 	hosttest.Shell(t, s.Beta.Host, "sync")
 	fixture.Check(t, s.Beta.Kill(t.Context()))
 	fixture.Check(t, s.Beta.Boot(t.Context()))
@@ -197,6 +212,16 @@ func TestARecoveryHasTheRulesOfTheLastPoint(t *testing.T) {
 	s.onlyFriendReaches(t, "after the recovery", service, portOn(s.Beta, 7001))
 }
 
+func TestACheckpointHasTheRulesOfItsTime(t *testing.T) {
+	s := newSite(t, cluster.Options{})
+	hosttest.Shell(t, s.Alpha.Host, onlyFriend)
+	s.adoptHeld(t)
+	s.Do(t, "checkpoint", "held", "--dir", "/var/tmp/held", "--final-state", "dead")
+	hosttest.Shell(t, s.Alpha.Host, "nft delete table inet site")
+	s.Do(t, "restore", "held", "--host", "alpha", "--dir", "/var/tmp/held")
+	s.onlyFriendReaches(t, "after the restore", service, portOn(s.Alpha, 7001))
+}
+
 func TestAMoveEndsIfTheSourcesRulesChangeWhileItCopies(t *testing.T) {
 	s := newSite(t, cluster.Options{})
 	hosttest.Shell(t, s.Alpha.Host, "mkdir /srv/held; head -c 8M /dev/urandom >/srv/held/data")
@@ -244,6 +269,7 @@ func TestTheRulesForAContainersPublishedPortFollowIt(t *testing.T) {
 	s.onlyFriendReaches(t, "at first", service)
 	s.open(t, "box", s.Beta, "--dport 7000 -j DROP")
 	hosttest.Shell(t, s.Beta.Host, "iptables -D DOCKER-USER -i eth0 -p tcp --dport 7000 -j DROP")
+	s.probes(t, "box", "7001/tcp")
 	s.Move(t, "box", "beta")
 	s.onlyFriendReaches(t, "after a move", service, portOn(s.Beta, 7001))
 }
@@ -281,6 +307,8 @@ func TestTheRulesForAClusterNetworkFollowItsServices(t *testing.T) {
 	}
 	s.Do(t, "update", "routed", "--unpublish", "7002")
 	s.LeaveClients(t, "routed")
+	hosttest.Shell(t, s.Beta.Host, strings.ReplaceAll(nobody, "7001", "7000")) // which no client of inner meets
+	s.probes(t, "inner", "7000/tcp")
 	s.Move(t, "inner", "beta")
 	s.Move(t, "routed", "beta")
 	onlyFriendReaches("on beta")

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,4 +42,26 @@ func RunEarlyAtBoot(name, text string) error {
 		return writeLink(file, link)
 	}
 	return cmp.Or(writeDropIn(file, text), writeLink(file, link))
+}
+
+// Extend gives a unit a drop-in of that name, which is in effect on return. If its text is "", it removes the drop-in.
+func Extend(ctx context.Context, unit, name, text string) (err error) {
+	file := filepath.Join(units, unit+".d", "zz-drover-"+name+".conf")
+	switch has, _ := os.ReadFile(file); text { // mostly there is none
+	case string(has):
+		return nil
+	case "":
+		err = removeDropIn(file)
+	default:
+		err = writeDropIn(file, text)
+	}
+	if err != nil {
+		return err
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return reload(ctx, c)
 }

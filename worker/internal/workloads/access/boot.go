@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,11 +11,13 @@ import (
 	"drover/internal/errs"
 	"drover/worker/internal/files"
 	"drover/worker/internal/network/firewall"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
 )
 
 // A boot may start a service before the worker, or without it. So a unit enforces the closures first. They are in /etc, because
-// the worker's state may be on a disk that is mounted later.
+// the worker's state may be on a disk that is mounted later. nftables.service removes all tables when it loads its rules, so
+// it then enforces them too.
 
 // HelperName is the first argument with which that unit runs drover.
 const HelperName = "close-ports"
@@ -32,10 +35,17 @@ Wants=network-pre.target
 Type=oneshot
 ExecStart=%q ` + HelperName + "\n"
 
-// keepForBoot makes the next boots enforce these closures, and no others.
+const (
+	flushingUnit, dropInName = "nftables.service", "access"
+	afterFlushText           = "# drover writes and removes this file.\n[Service]\nExecStartPost=-%[1]q " + HelperName + "\nExecReload=-%[1]q " + HelperName + "\n"
+)
+
+// keepForBoot makes the next boots and reloads enforce these closures, and no others.
 func keepForBoot(all firewall.Closures) error {
+	ctx, cancel := context.WithTimeout(context.Background(), resources.EndTime)
+	defer cancel()
 	if len(all) == 0 || !supervisor.Booted() {
-		err := supervisor.RunEarlyAtBoot(bootUnit, "")
+		err := errors.Join(supervisor.RunEarlyAtBoot(bootUnit, ""), supervisor.Extend(ctx, flushingUnit, dropInName, ""))
 		if err != nil || !files.Exists(bootFile) {
 			return err
 		}
@@ -49,10 +59,13 @@ func keepForBoot(all firewall.Closures) error {
 	if err == nil {
 		err = supervisor.RunEarlyAtBoot(bootUnit, fmt.Sprintf(bootUnitText, program))
 	}
+	if err == nil {
+		err = supervisor.Extend(ctx, flushingUnit, dropInName, fmt.Sprintf(afterFlushText, program))
+	}
 	return errs.WrapAs(errs.Failed, err, "keep ports closed at the next boot")
 }
 
-// Main enforces the closures at a boot, and returns an exit code.
+// Main enforces the closures without the worker, and returns an exit code.
 func Main() int {
 	var all firewall.Closures
 	text, err := os.ReadFile(bootFile)
