@@ -74,7 +74,7 @@ func removeLinks() error {
 	for _, name := range []string{eth0, HomeLink} {
 		err := withLink(name, func(h *netlink.Handle, link netlink.Link) error {
 			err := h.LinkDel(link)
-			return errs.WrapAs(errs.Failed, err, "remove link %s", name)
+			return errs.WrapAs(errs.Failed, errs.Except(err, unix.ENODEV), "remove link %s", name)
 		})
 		if err != nil && errs.KindOf(err) != errs.NotFound {
 			return err

@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
@@ -88,16 +90,19 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		own.here.DrillLinks = links.Lacking(m.Links, m.Spec)
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		own.here.DrillAccounts = attached.SavedAccounts(m.Attached)
-		ownNetwork := m.Spec.HasOwnNetwork()
-		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
-			m.Spec.Address, m.Spec.Gateway, ownNetwork = saved.Address(), "", true
+		ownNetwork, held := m.Spec.HasOwnNetwork(), slices.Clone(req.Held)
+		if saved = m.Setup.Container; saved != nil && managers.Address(*saved) != "" {
+			if published, err := netip.ParsePrefix(m.Spec.Address); err == nil {
+				held = append(held, published.Addr())
+			}
+			m.Spec.Address, m.Spec.Gateway, ownNetwork = managers.Address(*saved), "", true
 		}
 		was = m.Spec
 		err := h.isolateSpec(m, id)
 		if isolated = m.Spec; err != nil || set == nil {
 			return err
 		}
-		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"), req.Held)
+		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"), held)
 	})
 	outdated := set != nil && errors.Is(failed, joint.ErrOtherInstant) // a newer point has just arrived
 	if set.End(failed); outdated || own.here.DrillPidTaken.Load() {

@@ -118,6 +118,17 @@ func InnerPort(r container.Records, port int) (inner string, ok bool) {
 	return d.innerPort(port), err == nil
 }
 
+// DefaultAddress returns the container's IPv4 address in docker's default network, as 172.17.0.2/16, or "".
+func DefaultAddress(r container.Records) string {
+	d, _ := parseRecords(r) // another manager's have none
+	for _, address := range d.is.NetworkSettings.Networks[defaultBridge].addresses() {
+		if address.Addr().Is4() {
+			return address.String()
+		}
+	}
+	return ""
+}
+
 // innerPort returns the TCP port to which a published one leads, or "".
 func (r dockerRecords) innerPort(published int) string {
 	for inner, bound := range r.is.NetworkSettings.Ports {

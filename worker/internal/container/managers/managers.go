@@ -3,6 +3,7 @@
 package managers
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -45,6 +46,10 @@ func InnerPorts(s container.Saved) func(published string) string {
 		return podman.InnerPort(s.Records, port)
 	}
 }
+
+// Address returns an address that a saved container had in a network of its own, or "". That in docker's default network is
+// not among its needs, since it gets another on each host.
+func Address(s container.Saved) string { return cmp.Or(s.Address(), docker.DefaultAddress(s.Records)) }
 
 // Binds maps the paths of a saved container's volumes and bind mounts to their sources on its host.
 func Binds(s container.Saved) map[string]string {

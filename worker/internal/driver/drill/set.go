@@ -28,8 +28,9 @@ const (
 // member describes one copy to the others.
 type member struct {
 	netns   string
-	own     bool            // the original has a network of its own
-	address netip.Addr      // of the original; zero if it has none
+	own     bool       // the original has a network of its own
+	address netip.Addr // of the original; zero if it has none
+	held    []netip.Addr
 	inside  address.Address // of the copy
 	dir     string          // where it would keep the volumes of all
 	volumes []workload.Volume
@@ -38,7 +39,8 @@ type member struct {
 }
 
 // Join changes spec, the isolated form of was, for a copy that is drilled with its set. ownNetwork says that the original
-// has a network namespace. dir is where this copy's drill keeps volumes. held is DrillRequest.Held.
+// has a network namespace. dir is where this copy's drill keeps volumes. held are addresses of the host at which any member
+// may listen: DrillRequest.Held, and that of a container's published ports.
 func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workload.Spec, ownNetwork bool, dir string, held []netip.Addr) error {
 	set := joint.From(ctx)
 	if !ownNetwork {
@@ -48,7 +50,7 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		}
 	}
 	prefix, _ := netip.ParsePrefix(was.Address) // it may have none
-	me := member{netns: h.Address(*spec).NetNS(), own: ownNetwork, address: prefix.Addr(), inside: h.Address(*spec), dir: dir, volumes: was.Volumes, first: new(string), joined: new(string)}
+	me := member{netns: h.Address(*spec).NetNS(), own: ownNetwork, address: prefix.Addr(), held: held, inside: h.Address(*spec), dir: dir, volumes: was.Volumes, first: new(string), joined: new(string)}
 	all, err := joint.Pool(ctx, set, described, me)
 	if err != nil {
 		return err
@@ -59,14 +61,14 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		}
 	}
 	set.Sees = map[string]string{}
-	var addresses []netip.Addr
+	var addresses, onHost []netip.Addr
 	for _, m := range all {
 		for _, v := range m.volumes {
 			if !v.Shared {
 				set.Sees[v.Host] = filepath.Join(all[0].dir, v.Host)
 			}
 		}
-		addresses = append(addresses, m.inside.Addr(), m.address)
+		addresses, onHost = append(addresses, m.inside.Addr(), m.address), append(onHost, m.held...)
 	}
 	shared := all[0].first
 	if ownNetwork {
@@ -96,7 +98,7 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		} else {
 			err = network.Alias(*shared, me.netns)
 		}
-		for _, addr := range append([]netip.Addr{me.address}, held...) {
+		for _, addr := range append([]netip.Addr{me.address}, onHost...) {
 			if err == nil && addr.IsValid() {
 				err = network.AddLocal(me.netns, addr)
 			}
