@@ -30,6 +30,7 @@ drover stop cache --signal INT --grace 1m`,
 	exits: exits{
 		errs.NotFound: "there is no such service",
 		errs.Conflict: "the service is moving or paused",
+		errs.Refused:  "other members of its set need the address that it has from a host",
 		errs.Failed:   "the service has not ended, and runs on",
 	},
 }

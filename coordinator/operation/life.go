@@ -46,7 +46,12 @@ func checkStart(ctx context.Context, j *job) error {
 	return checkMembers(ctx, j, func(api.Workload) error { return nil })
 }
 
-func checkStop(ctx context.Context, j *job) error { return checkStart(ctx, j) }
+func checkStop(ctx context.Context, j *job) error {
+	if err := checkStart(ctx, j); err != nil || j.isForSet() {
+		return err
+	}
+	return checkOthersKeepAddress(ctx, j.calls, j.work.Members[0].Name)
+}
 
 func checkRestart(ctx context.Context, j *job) error {
 	return checkMembers(ctx, j, func(w api.Workload) error {

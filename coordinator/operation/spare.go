@@ -264,3 +264,24 @@ func update(ctx context.Context, j *job) error {
 		return err
 	})
 }
+
+// checkOthersKeepAddress refuses to stop a workload alone while other members are reached at the address that it has from a
+// host, because the stop gives that up.
+func checkOthersKeepAddress(ctx context.Context, c api.Calls, name string) error {
+	w, err := c.Workload(ctx, name)
+	if err != nil || w.Labels[api.HostAddressLabel] == "" || w.Spec.Address == "" || w.Spec.Network != "" {
+		return err
+	}
+	others, err := Others(ctx, c, w)
+	var served []string
+	for _, o := range others {
+		if o.Owner == w.Owner && o.Spec.Address == "" && !o.HasEndedForGood() {
+			served = append(served, o.Name)
+		}
+	}
+	if err != nil || len(served) == 0 {
+		return err
+	}
+	return errs.New(errs.Refused, "a stop of %s would take %s from the clients of %s", name, w.Spec.Address, strings.Join(served, ", ")).
+		WithNext("drover stop set/%s stops all; systemctl, docker or podman on %s stops only %s, and leaves the address there", w.SetName(), w.Owner, name)
+}

@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/testenv/internal/fixture"
 )
 
@@ -126,7 +127,13 @@ func TestTheNextLeaderCompletesTheChangeAndARemovalLeavesTheAddressWithOneHost(t
 	end()
 
 	s.Move(t, "web", "beta")
-	s.do(t, "stop web")
+	fixture.Sh(t, s.Alpha.Host, `echo 1 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries; ip address del 10.77.0.60/24 dev eth0
+		ip address add `+own+`/24 dev eth0; ip address del `+spare+`/24 dev eth0; ip address add `+spare+`/24 dev eth0`)
+	fixture.AwaitSh(t, s.Alpha.Host, "alpha has dropped its former address", "ip route get "+client+" | grep 'src "+spare+"'; ! ip address | grep "+own+"/")
+	s.Refuses(t, errs.Refused, []string{"clients of mail", "stop set/web"}, "stop", "web")
+	fixture.Sh(t, s.Beta.Host, "systemctl stop web")
+	s.AwaitState(t, "web", workload.Exited)
+	fixture.Dial(t, s.Client, mail).Close()
 	s.do(t, "rm web")
 	awaitAddresses(t, s.Beta, "10.77.0.13", "fd77::13", own)
 	s.do(t, "release mail")

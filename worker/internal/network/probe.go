@@ -125,7 +125,13 @@ func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Du
 			return workload.ThisHost, nil
 		}
 	}
-	if link, err = LinkFor(link, address); err != nil {
+	return OtherHolder(ctx, link, address, wait)
+}
+
+// OtherHolder is Holder for other machines only.
+func OtherHolder(ctx context.Context, link string, address netip.Prefix, wait time.Duration) (string, error) {
+	link, err := LinkFor(link, address)
+	if err != nil {
 		return "", err
 	}
 	holders, err := whoHas(ctx, link, address.Addr(), wait, 1, false)

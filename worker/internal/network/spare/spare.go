@@ -64,6 +64,7 @@ type Exchange struct {
 	changes    map[netip.Addr]change
 	since      time.Time // of the worker's start, or of the last offer
 	restarting bool
+	isTaken    func(netip.Addr) bool
 }
 
 var files = netconfig.Host{Root: "/"}
@@ -72,7 +73,7 @@ var files = netconfig.Host{Root: "/"}
 func (x *Exchange) Open(ctx context.Context, isTaken func(netip.Addr) bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.changes, x.since = map[netip.Addr]change{}, time.Now()
+	x.changes, x.since, x.isTaken = map[netip.Addr]change{}, time.Now(), isTaken
 	text, err := os.ReadFile(x.File)
 	if err == nil {
 		err = json.Unmarshal(text, &x.changes)
@@ -109,6 +110,10 @@ func (x *Exchange) tidyLocked(ctx context.Context) {
 			err = x.undo(ctx, c)
 		case c.Stage == returned && age > spareOutlasts && !isConnectedAt(c.Spare, func(port uint16) bool { return port != x.Worker.port() }):
 			err = x.dropSpare(ctx, c)
+		case c.Stage == given:
+			if err := x.yield(ctx, c); err != nil {
+				x.Log.Error("the host has an address that it has given away, and cannot drop it", "address", c.Address, "error", err)
+			}
 		}
 		if err != nil {
 			x.Log.Error("the host cannot go back to its own address yet", "address", c.Address, "error", err)
@@ -209,6 +214,26 @@ func (x *Exchange) undo(ctx context.Context, c change) error {
 	x.Log.Info("the host has its own address again", "address", c.Address)
 	x.restart()
 	return x.note(c, returned)
+}
+
+// yield drops an address that something has made the host's own again beside its spare, if another machine has it by now.
+func (x *Exchange) yield(ctx context.Context, c change) error {
+	_, isOwn, err := network.OwnAddress(c.Address.Addr())
+	if err != nil || !isOwn || x.isTaken(c.Address.Addr()) {
+		return err
+	}
+	if hasSpare, err := network.HasAddress(c.Spare); err != nil || !hasSpare {
+		return err
+	}
+	who, err := network.OtherHolder(ctx, c.Link, c.Address, network.AnswersTake)
+	if err != nil || who == "" {
+		return err
+	}
+	x.Log.Warn("something has given the host its former address, which it drops", "address", c.Address, "holder", who)
+	if err := network.ReplaceOwn(c.Link, c.Address, c.Spare, func() error { return nil }); err != nil {
+		return err
+	}
+	return network.DropAddress(ctx, c.Address.Addr())
 }
 
 func (x *Exchange) restart() {
