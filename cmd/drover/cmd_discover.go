@@ -76,7 +76,7 @@ func allKnown(all []api.Unmanaged) error {
 		return nil
 	}
 	return errs.New(errs.Unavailable, "these hosts have not told what runs there: %s", errs.List(hosts)).
-		WithNext("start or upgrade their workers; drover list hosts shows which it is")
+		WithNext("start or upgrade their workers; if drover list hosts shows no fault, open their ports in the firewalls, by default 7202/tcp")
 }
 
 // Timeouts of drover show for listing a host's services, and for the doctor's check of them. The host may just have

@@ -141,7 +141,7 @@ func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info d
 	case other.isLeftoverOf(c.Project):
 		found.Note("", "the project's earlier container %s is replaced, and its files are set aside", c.Name)
 	default:
-		found.Refuse("remove it, or choose another target", "docker has a container %s here already", c.Name)
+		found.Refuse("if it is of no use, run there: docker rm "+c.Name+"; or choose another target", "docker has a container %s here already", c.Name)
 	}
 	others, err := d.list(ctx, append(slices.Clone(c.Replaces), old)...)
 	if err != nil {

@@ -170,7 +170,7 @@ func (p manager) checkNames(ctx context.Context, inv workerapi.Inventory, info p
 			continue
 		}
 		if other.ID == c.ID || other.Name == c.Name {
-			found.Refuse("remove it, or choose another target", "podman has a container %s here already", other.Name)
+			found.Refuse("if it is of no use, run there: podman rm "+other.Name+"; or choose another target", "podman has a container %s here already", other.Name)
 			break
 		}
 	}
