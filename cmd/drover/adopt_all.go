@@ -203,6 +203,9 @@ func (v adoptions) WriteText(w io.Writer) {
 				return f.Strands || f.Code == errs.PortsStay
 			})
 		}
+		if v.hasAddressInSet(one.Host, one.Set) {
+			why = slices.DeleteFunc(why, func(f workerapi.Finding) bool { return f.Code == errs.PortsStay })
+		}
 		if one.Error != "" {
 			why = []workerapi.Finding{{Check: "adoption", Host: one.Host, Verdict: strings.ToUpper(resultFailed), Detail: one.Error, Mend: one.Next}}
 		}
@@ -217,6 +220,16 @@ func (v adoptions) WriteText(w io.Writer) {
 	for _, host := range unprepared {
 		fmt.Fprintf(w, "\n%s lacks packages, users or files that these services need\n  → drover prepare %[1]s\n", host)
 	}
+}
+
+// hasAddressInSet reports whether a member of a host's named set gets an address, which then serves the others.
+func (v adoptions) hasAddressInSet(host, set string) bool {
+	for _, one := range v {
+		if set != "" && one.Host == host && one.Set == set && one.Adoptable() && one.Spec.Address != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // unprepared returns the hosts for which the doctor advises drover prepare. Their warnings would be many, and go with that.

@@ -104,6 +104,8 @@ type Inventory struct {
 	// Firewall says who can reach the tree, as a firewall.Access in JSON. KeepsOut says that this is not everybody.
 	Firewall []byte `json:"firewall,omitempty"`
 	KeepsOut bool   `json:"keeps_out,omitempty"`
+	// SharesAddress says that remote clients are connected to a container's published ports at another workload's address.
+	SharesAddress bool `json:"shares_address,omitempty"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty"`

@@ -44,6 +44,10 @@ func (p workerClient) understood(ctx context.Context, inv workerapi.Inventory) (
 		return inv, errs.New(errs.Refused, "host %s runs an older release of drover, which would not keep the ports of %s as closed as they are", p.host, inv.Workload).
 			WithNext("upgrade drover on %s: its services run on meanwhile", p.host)
 	}
+	if inv.SharesAddress && !inv.Cold && p.host != inv.Host {
+		return inv, errs.New(errs.Refused, "host %s runs an older release of drover, which would lose the connections of %s at the address of its set", p.host, inv.Workload).
+			WithNext("upgrade drover on %s: its services run on meanwhile", p.host)
+	}
 	return inventoryForPrevious(inv), nil
 }
 
@@ -73,6 +77,7 @@ func inventoryForPrevious(inv workerapi.Inventory) workerapi.Inventory {
 	inv.Members = nil
 	inv.Servers = nil
 	inv.Firewall, inv.KeepsOut = nil, false
+	inv.SharesAddress = false
 	inv.Local = nil
 	inv.Listeners = withoutFollowing(inv.Listeners) // that host then refuses their addresses
 	inv.OwnListeners = withoutFollowing(inv.OwnListeners)

@@ -76,9 +76,9 @@ func (s *set) withAddresses(m member) []workerapi.Finding {
 	addr, served := s.addressFor(m)
 	for i, f := range all {
 		switch {
-		case !f.Strands:
 		case served && f.Code == errs.PortsStay:
 			all[i] = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: "its clients reach it at " + addr.String() + ", the address of its set"}
+		case !f.Strands:
 		case served:
 			all[i].Mend = "let them use " + addr.String() + ", the address of the set, and wait two minutes"
 		case !s.hasAddressOnHost():
@@ -91,7 +91,7 @@ func (s *set) withAddresses(m member) []workerapi.Finding {
 
 // needsAddress reports whether the member is reached only at its host's addresses, and at those of its set.
 func (m member) needsAddress() bool {
-	return !m.inv.OwnNetNS && m.Spec.Address == "" && m.Spec.Network == ""
+	return (!m.inv.OwnNetNS || m.Spec.IsContainer()) && m.Spec.Address == "" && m.Spec.Network == ""
 }
 
 func (s *set) hasAddressOnHost() bool {
@@ -103,9 +103,13 @@ func (s *set) hasAddressOnHost() bool {
 
 // addressFor returns an address of the set at which clients reach all that m offers at its host's.
 func (s *set) addressFor(m member) (addr netip.Addr, found bool) {
+	listeners := m.inv.Listeners
+	if m.inv.OwnNetNS && m.inv.Container != nil {
+		listeners = m.inv.Container.Ports
+	}
 	for _, other := range s.members {
 		addr, has := other.addressOnHost()
-		if has && (addr.Is4() || !hasPortOnlyForIPv4(m.inv.Listeners)) {
+		if has && (addr.Is4() || !hasPortOnlyForIPv4(listeners)) {
 			return addr, true
 		}
 	}

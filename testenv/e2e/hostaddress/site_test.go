@@ -154,11 +154,7 @@ func (s site) reboot(t *testing.T, m *cluster.Member) {
 // test if one has broken.
 func (s site) talk(t *testing.T, withOutgoing bool) (end func()) {
 	t.Helper()
-	conns := map[string]net.Conn{}
-	for _, at := range []string{web, mail, six} {
-		conns[at] = fixture.Dial(t, s.Client, at)
-		fmt.Fprintln(conns[at], "echo")
-	}
+	conns := s.echoing(t, web, mail, six)
 	if withOutgoing {
 		l, err := s.Client.Listen(t.Context(), "tcp", client+":0")
 		fixture.Check(t, err)
@@ -169,6 +165,21 @@ func (s site) talk(t *testing.T, withOutgoing bool) (end func()) {
 		conns["the client"], err = l.Accept()
 		fixture.Check(t, err)
 	}
+	return s.keepBusy(t, conns)
+}
+
+// echoing returns a connection to each of some servers, on which it echoes.
+func (s site) echoing(t *testing.T, servers ...string) map[string]net.Conn {
+	t.Helper()
+	conns := map[string]net.Conn{}
+	for _, at := range servers {
+		conns[at] = fixture.Dial(t, s.Client, at)
+		fmt.Fprintln(conns[at], "echo")
+	}
+	return conns
+}
+
+func (s site) keepBusy(t *testing.T, conns map[string]net.Conn) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var talks sync.WaitGroup
 	for at, conn := range conns {

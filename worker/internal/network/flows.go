@@ -2,6 +2,7 @@ package network
 
 import (
 	"encoding/json"
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -37,17 +38,27 @@ func Flows(public netip.Addr) (all []Flow, err error) {
 	return all, nil
 }
 
-// ParseFlows reads the flows that another host has listed for an address, in JSON.
-func ParseFlows(b []byte, public netip.Addr) (all []Flow, err error) {
+// ParseFlows reads the flows that another host has listed, in JSON. Each must come to the address public, or else lead to one
+// of a container's.
+func ParseFlows(b []byte, public netip.Addr, container []netip.Addr) (all []Flow, err error) {
 	if err := json.Unmarshal(b, &all); err != nil {
 		return nil, err
 	}
 	for _, f := range all {
-		if f.Public.Addr() != public || !conntrack.Valid(f) || f.Masked.IsValid() {
-			return nil, errs.New(errs.Invalid, "%s to %s is no forwarded connection to %s", f.Client, f.Public, public)
+		if f.Public.Addr() != public && !slices.Contains(container, f.Inner.Addr()) || !conntrack.Valid(f) || f.Masked.IsValid() {
+			return nil, errs.New(errs.Invalid, "%s to %s is no connection that is forwarded to the container", f.Client, f.Public)
 		}
 	}
 	return all, nil
+}
+
+// ForgetForwarded removes the Flows of an address, which may be zero.
+func ForgetForwarded(public netip.Addr) error {
+	if !public.IsValid() || !conntrack.InUse() {
+		return nil
+	}
+	flows, err := Flows(public)
+	return errors.Join(err, DeleteFlows(flows))
 }
 
 // AddFlows installs connections in this host's connection tracker, such as another host's, and replaces existing entries.

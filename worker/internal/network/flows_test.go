@@ -15,7 +15,7 @@ func FuzzFlows(f *testing.F) {
 	f.Add([]byte(`[{"proto":6}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, public := range []netip.Addr{{}, netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00::2")} {
-			all, _ := ParseFlows(b, public)
+			all, _ := ParseFlows(b, public, nil)
 			for _, flow := range all {
 				sent := conntrack.Decode(conntrack.Encode(flow))
 				if from, to := sent.Client, sent.Public; from != flow.Client || to != flow.Public || to.Addr() != public || !from.IsValid() {

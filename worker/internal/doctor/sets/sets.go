@@ -133,12 +133,18 @@ func (set *search) addTies(all ties, name string, found []peers.Tie) {
 func (set *search) splitConnections(all ties, found *peers.Found) {
 	needs := map[string][]sockets.Connection{} // by workload; "" for the rest
 	for _, c := range set.sockets.Connections {
-		other := found.Needs(set.tree.Spec.Name, peers.Ends{Local: c.Local, Remote: c.Remote})
-		if needs[other] = append(needs[other], c); other != "" && all[other] == nil {
+		ends := peers.Ends{Local: c.Local, Remote: c.Remote}
+		other, holder := found.Needs(set.tree.Spec.Name, ends), found.ThroughAddressOf(set.tree.Spec.Name, ends)
+		set.tree.Inv.SharesAddress = set.tree.Inv.SharesAddress || holder != ""
+		if other != "" && all[other] == nil {
 			all.add(other, "%s has a connection from %s to %s that needs %s", set.tree.Spec.Name, c.Local, c.Remote, other)
 		}
+		if set.tree.Container != nil && set.tree.Container.Renumbered { // only remote clients do not see its own address
+			other = holder
+		}
+		needs[other] = append(needs[other], c)
 	}
-	if len(needs[""]) == len(set.sockets.Connections) || set.tree.Container != nil && set.tree.Container.Renumbered {
+	if len(needs[""]) == len(set.sockets.Connections) {
 		return
 	}
 	for _, was := range set.sockets.TCPRefusals(set.sockets.Connections) {

@@ -175,7 +175,7 @@ func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection,
 			bound = append(bound, c.Owner)
 		}
 	}
-	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the service's --address")
+	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at an --address of the service or its set")
 }
 
 // TCPRefusals returns the refusals that some of the tree's connections cause if it moves without other workloads.

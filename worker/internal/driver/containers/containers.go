@@ -298,7 +298,7 @@ func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, 
 		return err
 	}
 	if fate == resources.MoveAway || p.Container.IsPlanned() {
-		if err := errors.Join(managerOf(s).Mover.Remove(ctx, *p.Container, shimDir(h, s.Name)), forgetFlows(h.Address(s).Addr())); err != nil {
+		if err := managerOf(s).Mover.Remove(ctx, *p.Container, shimDir(h, s.Name)); err != nil {
 			return err
 		}
 		if p.Cgroup != "" { // a runtime whose restore has failed leaves it

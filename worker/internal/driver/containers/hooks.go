@@ -34,7 +34,7 @@ import (
 // These files among the images hold entries of the host's connection tracker, without which the target would not forward
 // the packets of a container's open connections.
 const (
-	flowsImage    = "drover-flows.img"     // connections to published ports at the workload's address, also other members'
+	flowsImage    = "drover-flows.img"     // connections to its published ports, at its own address or another member's
 	setFlowsImage = "drover-set-flows.img" // connections with the other members of its set
 )
 
@@ -45,7 +45,7 @@ func (source) DumpHooks(h *resources.Host, r records.Record) []hooks.Dump {
 	all := []hooks.Dump{{
 		Name: hooks.Container,
 		WhileFrozen: func(req engine.DumpRequest) error {
-			return errors.Join(saveFlows(c, addr, req.Images), saveSetFlows(c, req), noSessions(req.Tree))
+			return errors.Join(saveFlows(c, addr, req), saveSetFlows(c, req), noSessions(req.Tree))
 		},
 	}}
 	if r.Role == migration.Source {
@@ -56,16 +56,16 @@ func (source) DumpHooks(h *resources.Host, r records.Record) []hooks.Dump {
 	return all
 }
 
-// saveFlows writes flowsImage for the container whose ports are published at addr.
-func saveFlows(c *container.Container, addr netip.Addr, images *os.File) (err error) {
+// saveFlows writes flowsImage for a container whose workload has the address addr. Those of a shared network go with its owner.
+func saveFlows(c *container.Container, addr netip.Addr, req engine.DumpRequest) (err error) {
 	var flows []network.Flow
-	if addr.IsValid() && c.NetNS() != "" {
-		if flows, err = network.Flows(addr); err != nil {
+	if c.NetNS() != "" && c.NetworkOwner == "" {
+		if flows, err = external.PublishedFlows(c.NetNS(), addr, req.Options); err != nil {
 			return err
 		}
 	}
 	b, err := json.Marshal(slices.DeleteFunc(flows, network.Flow.Over))
-	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(images), flowsImage), b, 0o600))
+	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(req.Images), flowsImage), b, 0o600))
 }
 
 // saveSetFlows writes setFlowsImage, if the container has such connections.
@@ -118,7 +118,7 @@ func (s *arrival) RestoreHooks() []hooks.Restore {
 		ImagesReady: func(req engine.RestoreRequest) error {
 			if !req.Options.ClosedTCP {
 				forwarding.Go(func() error {
-					return errors.Join(addFlows(s.addr(), created.Renumbered, req.Images), addSetFlows(created.Addresses, req.Images))
+					return errors.Join(addFlows(s.addr(), created, req.Images), addSetFlows(created.Addresses, req.Images))
 				})
 			}
 			return s.place(created, req)
@@ -172,30 +172,36 @@ func (s *arrival) sameVolumes() error {
 	return nil
 }
 
-// addFlows forwards the connections that the source has forwarded from the workload's address.
-func addFlows(addr netip.Addr, renumbered map[netip.Addr]netip.Addr, images *os.File) error {
+// addFlows forwards the connections that the source has forwarded to the container. addr is the workload's address.
+func addFlows(addr netip.Addr, created *container.Arrival, images *os.File) error {
+	former := slices.Collect(maps.Keys(created.Renumbered))
+	for _, p := range created.Addresses {
+		former = append(former, p.Addr())
+	}
 	var flows []network.Flow
 	b, err := os.ReadFile(filepath.Join(files.Through(images), flowsImage))
 	if err == nil {
-		flows, err = network.ParseFlows(b, addr)
+		flows, err = network.ParseFlows(b, addr, former)
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
 	}
+	ofOthers := map[netip.Addr]bool{}
 	for i, f := range flows {
-		flows[i].Inner = netip.AddrPortFrom(cmp.Or(renumbered[f.Inner.Addr()], f.Inner.Addr()), f.Inner.Port())
+		flows[i].Inner = netip.AddrPortFrom(cmp.Or(created.Renumbered[f.Inner.Addr()], f.Inner.Addr()), f.Inner.Port())
+		if f.Public.Addr() != addr {
+			ofOthers[f.Public.Addr()] = true
+		}
 	}
-	return network.AddFlows(flows)
-}
-
-// forgetFlows undoes addFlows before the address's fence falls. Another member's copy may be killed only after that, and
-// its resets must not reach the clients under the address.
-func forgetFlows(addr netip.Addr) error {
-	if !addr.IsValid() {
-		return nil
+	if err := network.AddFlows(flows); err != nil {
+		return err
 	}
-	flows, err := network.Flows(addr)
-	return errors.Join(err, network.DeleteFlows(flows))
+	for public := range ofOthers { // afterwards, to notice that the other member has been discarded with its fence
+		if err := network.FenceFlows(public); err != nil {
+			return errors.Join(err, network.DeleteFlows(flows))
+		}
+	}
+	return nil
 }
 
 // addSetFlows tracks the connections between a container and the other members of its set, as the source has.

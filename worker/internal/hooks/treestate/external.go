@@ -10,7 +10,6 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
-	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/external"
@@ -51,18 +50,10 @@ func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
 
 // readNAT tells the policy which translated connections of a container on a bridge move with it: those to its published
 // ports, and those with the other members of its set. pid is the container's first process.
-func readNAT(policy *external.Policy, pid int) (err error) {
-	var published []network.Flow
-	if policy.Address.IsValid() {
-		published, err = network.Flows(policy.Address)
-	}
-	for _, at := range policy.Options.SetEnds {
-		if at.Port() == 0 { // another member's address
-			more, failed := network.Flows(at.Addr())
-			published, err = append(published, more...), errors.Join(err, failed)
-		}
-	}
-	withinSet, setErr := external.SetFlows(proc.Path(pid, "ns/net"), policy.Options)
+func readNAT(policy *external.Policy, pid int) error {
+	netns := proc.Path(pid, "ns/net")
+	published, err := external.PublishedFlows(netns, policy.Address, policy.Options)
+	withinSet, setErr := external.SetFlows(netns, policy.Options)
 	policy.NAT = external.NewNAT(append(published, withinSet...))
 	return errors.Join(err, setErr)
 }

@@ -13,17 +13,16 @@ import (
 
 // bridges is what is known of the containers behind this host's bridges.
 type bridges struct {
-	inner      map[netip.Addr]string     // the containers, by their addresses
-	host       []netip.Prefix            // this host's addresses
-	takes      map[string][]netip.Addr   // the addresses that are wherever a workload is: its own, and its gateways
-	flows      map[Ends]network.Flow     // their connections, by either end
-	published  map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
-	forwarders map[netip.Addr]string     // the containers, by their workloads' addresses
+	inner     map[netip.Addr]string     // the containers, by their addresses
+	host      []netip.Prefix            // this host's addresses
+	takes     map[string][]netip.Addr   // the addresses that are wherever a workload is: its own, and its gateways
+	flows     map[Ends]network.Flow     // their connections, by either end
+	published map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
 }
 
 // inspectBridges collects the addresses and connections of the containers among these workloads.
 func inspectBridges(here []Workload) (b bridges, err error) {
-	b = bridges{map[netip.Addr]string{}, nil, map[string][]netip.Addr{}, map[Ends]network.Flow{}, map[netip.AddrPort]string{}, map[netip.Addr]string{}}
+	b = bridges{map[netip.Addr]string{}, nil, map[string][]netip.Addr{}, map[Ends]network.Flow{}, map[netip.AddrPort]string{}}
 	if !slices.ContainsFunc(here, func(w Workload) bool { return w.NetNS != "" }) {
 		return b, nil
 	}
@@ -34,7 +33,6 @@ func inspectBridges(here []Workload) (b bridges, err error) {
 		if b.takes[w.Name] = []netip.Addr{w.Address}; w.NetNS == "" {
 			continue
 		}
-		b.forwarders[w.Address] = w.Name
 		if err := b.inspectContainer(w); err != nil && errs.KindOf(err) != errs.NotFound { // one that has ended has none
 			return b, err
 		}
@@ -124,10 +122,19 @@ func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 	return ties
 }
 
+// ThroughAddressOf returns the other workload at whose address a remote client has reached the named container, or "".
+func (f *Found) ThroughAddressOf(name string, c Ends) string {
+	flow, ok := f.flows[c]
+	isRemote := ok && c == Ends{flow.Inner, flow.Client} && f.inner[flow.Client.Addr()] == "" && !f.isHost(flow.Client.Addr())
+	if holder := f.holders[flow.Public.Addr()]; isRemote && holder != name {
+		return holder
+	}
+	return ""
+}
+
 // across does the work of Needs for a connection that has a container at one end.
 func (f *Found) across(name string, c Ends, flow network.Flow) (other string) {
-	isRemote := c == Ends{flow.Inner, flow.Client} && f.inner[flow.Client.Addr()] == "" && !f.isHost(flow.Client.Addr())
-	if holder := f.forwarders[flow.Public.Addr()]; isRemote && holder != name { // the holder carries all that is forwarded from its address
+	if holder := f.ThroughAddressOf(name, c); holder != "" {
 		return holder
 	}
 	if c == (Ends{flow.Client, flow.Public}) {

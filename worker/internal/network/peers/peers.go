@@ -81,7 +81,7 @@ func (f *Finder) Find(ctx context.Context, here []Workload, recorded ...Tie) (*F
 		return found, nil
 	}
 	for _, w := range here {
-		if w.Address.IsValid() && w.NetNS == "" {
+		if w.Address.IsValid() {
 			found.holders[w.Address] = w.Name
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree/cgroup"
 )
@@ -108,6 +109,10 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	keeper.SweepTemp(h.Images(s.Name), h.Log)
 	if own != nil { // before the fence is removed: the dead tree's sockets still send packets
 		all = errors.Join(all, own(ctx))
+	}
+	if isUndone := fate == MoveAway || p.Container != nil && p.Container.IsPlanned(); isUndone && !s.HasOwnNetwork() {
+		// Another member's container may be killed only when the fence has fallen. Its resets must not get the address.
+		all = errors.Join(all, network.ForgetForwarded(h.Address(s).Addr()))
 	}
 	all = errors.Join(all, h.Disconnect(ctx, s), h.RemoveLock(s, p.Lock), h.RemoveLock(s, lock), h.RemoveImages(s.Name))
 	h.RemoveStubs(s, p)

@@ -8,6 +8,28 @@ import (
 	"drover/worker/internal/network"
 )
 
+// PublishedFlows returns the connections that the host forwards to a container from its workload's address, which may be
+// zero, and from those of the other members of its set. netns is the container's network, and o are the options of its dump.
+func PublishedFlows(netns string, address netip.Addr, o engine.Options) (all []network.Flow, err error) {
+	for _, at := range append(slices.Clip(o.SetEnds), netip.AddrPortFrom(address, 0)) {
+		if at.Port() != 0 || !at.Addr().IsValid() {
+			continue
+		}
+		flows, err := network.Flows(at.Addr())
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, flows...)
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	own, err := network.Addresses(netns)
+	return slices.DeleteFunc(all, func(f network.Flow) bool {
+		return !slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == f.Inner.Addr() })
+	}), err
+}
+
 // SetFlows returns the connections between a container and the other members of its set, as its host tracks them. netns
 // is the container's network, and o are the options of its dump.
 func SetFlows(netns string, o engine.Options) ([]network.Flow, error) {
