@@ -3,6 +3,7 @@ package firewalls
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -212,14 +213,14 @@ func TestARecoveryHasTheRulesOfTheLastPoint(t *testing.T) {
 	s.onlyFriendReaches(t, "after the recovery", service, portOn(s.Beta, 7001))
 }
 
-func TestACheckpointHasTheRulesOfItsTime(t *testing.T) {
+func TestACheckpointTakesItsRestrictionsToAnotherHost(t *testing.T) {
 	s := newSite(t, cluster.Options{})
 	hosttest.Shell(t, s.Alpha.Host, onlyFriend)
 	s.adoptHeld(t)
 	s.Do(t, "checkpoint", "held", "--dir", "/var/tmp/held", "--final-state", "dead")
-	hosttest.Shell(t, s.Alpha.Host, "nft delete table inet site")
-	s.Do(t, "restore", "held", "--host", "alpha", "--dir", "/var/tmp/held")
-	s.onlyFriendReaches(t, "after the restore", service, portOn(s.Alpha, 7001))
+	fixture.Check(t, exec.CommandContext(t.Context(), "cp", "-a", s.Alpha.Path("/var/tmp/held"), s.Beta.Path("/var/tmp/held")).Run())
+	s.Do(t, "restore", "held", "--host", "beta", "--dir", "/var/tmp/held")
+	s.onlyFriendReaches(t, "after the restore", service, portOn(s.Beta, 7001))
 }
 
 func TestAMoveEndsIfTheSourcesRulesChangeWhileItCopies(t *testing.T) {

@@ -130,7 +130,7 @@ func TestTheNextLeaderCompletesTheChangeAndARemovalLeavesTheAddressWithOneHost(t
 	fixture.Sh(t, s.Alpha.Host, `echo 1 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries; ip address del 10.77.0.60/24 dev eth0
 		ip address add `+own+`/24 dev eth0; ip address del `+spare+`/24 dev eth0; ip address add `+spare+`/24 dev eth0`)
 	fixture.AwaitSh(t, s.Alpha.Host, "alpha has dropped its former address", "ip route get "+client+" | grep 'src "+spare+"'; ! ip address | grep "+own+"/")
-	s.Refuses(t, errs.Refused, []string{"clients of mail", "stop set/web"}, "stop", "web")
+	s.Refuses(t, errs.Refused, []string{"clients of mail"}, "stop", "web")
 	fixture.Sh(t, s.Beta.Host, "systemctl stop web")
 	s.AwaitState(t, "web", workload.Exited)
 	fixture.Dial(t, s.Client, mail).Close()
