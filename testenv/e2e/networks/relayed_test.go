@@ -86,8 +86,10 @@ func (s *site) relays(passing, ofSix []*client) {
 
 	t.Run("the doctor refuses those that cannot be relayed", func(t *testing.T) {
 		s := s.with(t)
-		fixture.Sh(t, alpha.Host, "nft add table ip ports; nft add chain ip ports c '{ type nat hook prerouting priority -100; }';"+
-			"nft add rule ip ports c tcp dport 80 redirect to 7000")
+		for _, m := range s.Workers {
+			fixture.Sh(t, m.Host, "nft add table ip ports; nft add chain ip ports c '{ type nat hook prerouting priority -100; }';"+
+				"nft add rule ip ports c tcp dport 80 redirect to 7000")
+		}
 		if out := s.drover("doctor web --to beta"); !strings.Contains(strings.Join(strings.Fields(out), " "), "go on through this host") {
 			t.Errorf("the doctor does not warn of the others: %s", out)
 		}

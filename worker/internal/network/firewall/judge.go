@@ -203,6 +203,21 @@ func (h *Host) rewritesTo(d Door) []*rule {
 	return slices.DeleteFunc(slices.Clone(h.rewrites), func(r *rule) bool {
 		to := r.translates.Addr()
 		isOtherVersion := r.chain.family != unix.NFPROTO_INET && (r.chain.family == unix.NFPROTO_IPV6) != d.V6
-		return r.translates.Port() != d.Port || d.Forward != nil || isOtherVersion || to.IsValid() && to != d.Address && !own.Has(to)
+		return r.translates.Port() != d.Port || d.Forward != nil || isOtherVersion || to.IsValid() && to != d.Address && !own.Has(to) ||
+			h.stepsIn(r, d, d.UDP) < h.stepsIn(r, d, !d.UDP) // the rule asks for the other protocol
 	})
+}
+
+// stepsIn returns how many of a rule's operations a packet for a door gets past, if it is of UDP or else of TCP.
+func (h *Host) stepsIn(of *rule, d Door, udp bool) int {
+	by := h.mainLink(d.V6)
+	asked := netip.AddrPortFrom(h.serversOf(d, by, addresses{})[0], d.Port)
+	w := &walk{packet: packet{udp: udp, asked: asked, server: asked, in: by, isTracked: true}, base: of.chain}
+	r := run{walk: w, flow: flow{clients: everybody(d.V6)}, rule: of}
+	for i, operate := range of.operations {
+		if operate(&r); len(r.clients) == 0 {
+			return i
+		}
+	}
+	return len(of.operations)
 }
