@@ -17,7 +17,8 @@ done
 
 func (w *world) plugDisks(m *machine) error {
 	m.disks = map[string]*disk.Small{}
-	for name, size := range map[string]int64{"state": 768 << 20, "data": 512 << 20} {
+	// The last point of each of a container's recent trees is a whole copy with its image, and stays for a day.
+	for name, size := range map[string]int64{"state": 1536 << 20, "data": 512 << 20} {
 		d, err := disk.NewSmall(w.ctx, size)
 		if err != nil {
 			return err

@@ -89,6 +89,7 @@ func (s *site) relays(passing, ofSix []*client) {
 		for _, m := range s.Workers {
 			fixture.Sh(t, m.Host, "nft add table ip ports; nft add chain ip ports c '{ type nat hook prerouting priority -100; }';"+
 				"nft add rule ip ports c tcp dport 80 redirect to 7000")
+			defer fixture.Sh(t, m.Host, "nft delete table ip ports")
 		}
 		if out := s.drover("doctor web --to beta"); !strings.Contains(strings.Join(strings.Fields(out), " "), "go on through this host") {
 			t.Errorf("the doctor does not warn of the others: %s", out)
