@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -19,6 +20,7 @@ import (
 	"drover/internal/linux/rawnl"
 	"drover/internal/wait"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/checksum"
 )
 
 // A probe is the first packet of a client that should get in. A tap device makes it arrive on the client's link, from where it
@@ -227,21 +229,12 @@ func (c *catcher) frame(p probe, to Door, port uint16) []byte {
 		segment, protocol, checksumAt = slices.Concat(ports, rawnl.BE16(12), make([]byte, 2), c.token), unix.IPPROTO_UDP, 6
 	}
 	ends, size := slices.Concat(p.client.AsSlice(), p.server.AsSlice()), uint16(len(segment))
-	copy(segment[checksumAt:], checksum(slices.Concat(ends, []byte{0, protocol}, rawnl.BE16(size), segment)))
+	binary.BigEndian.PutUint16(segment[checksumAt:], cmp.Or(checksum.Of(p.client, p.server, protocol, segment), 0xffff)) // zero would mean none
 	etherType, header := uint16(unix.ETH_P_IPV6), slices.Concat([]byte{0x60, 0, 0, 0}, rawnl.BE16(size), []byte{protocol, hops}, ends)
 	if !to.V6 {
 		etherType, header = unix.ETH_P_IP, slices.Concat([]byte{0x45, 0}, rawnl.BE16(20+size), []byte{0, 0, 0x40, 0, hops, protocol, 0, 0}, ends)
-		copy(header[10:], checksum(header))
+		binary.BigEndian.PutUint16(header[10:], ^checksum.Add(0, header))
 	}
 	sender := []byte{2, 0, 0, 0, 0, 1}
 	return slices.Concat([]byte(p.by.mac), sender, rawnl.BE16(etherType), header, segment)
-}
-
-// checksum returns the Internet checksum of an even number of bytes. It is never zero, which in UDP means none.
-func checksum(b []byte) []byte {
-	sum := uint32(0)
-	for word := range slices.Chunk(b, 2) {
-		sum += uint32(binary.BigEndian.Uint16(word))
-	}
-	return rawnl.BE16(^uint16(sum % 0xffff))
 }
