@@ -283,5 +283,5 @@ func checkOthersKeepAddress(ctx context.Context, c api.Calls, name string) error
 		return err
 	}
 	return errs.New(errs.Refused, "a stop of %s would take %s from the clients of %s", name, w.Spec.Address, strings.Join(served, ", ")).
-		WithNext("drover stop set/%s stops all; systemctl, docker or podman on %s stops only %s, and leaves the address there", w.SetName(), w.Owner, name)
+		WithNext("drover stop set/%s stops all; systemctl, docker or podman on %s stops only %s, and leaves the address there until a boot", w.SetName(), w.Owner, name)
 }

@@ -67,6 +67,7 @@ func New(s Source) *Fleet {
 		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
 	}
 	f.Problems = append(f.Problems, SetsApart(s.Record)...)
+	f.Problems = append(f.Problems, AddressesDown(s.Record)...)
 	f.Problems = append(f.Problems, sets.PartlyProtected(s.Record)...)
 	slices.SortStableFunc(f.Problems, func(a, b api.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	joinFaults(s.Record, f.Problems, func(i int) string { return sharerOf(s.Record, f.Problems[i]) })

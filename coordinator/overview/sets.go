@@ -41,3 +41,27 @@ func SetsApart(s *record.State) (all []api.Problem) {
 	}
 	return all
 }
+
+// AddressesDown returns a problem for each workload that has a host's address and is down, while other members of its set
+// depend on that address. Nothing puts it back after a stop by drover, a boot or a recovery.
+func AddressesDown(s *record.State) (all []api.Problem) {
+	for _, w := range s.Workloads {
+		if !w.HasHostAddress() || w.Active() || w.Migration != "" {
+			continue
+		}
+		var served []string
+		for _, other := range s.Workloads {
+			if w.InSetWith(other) && !other.Ended() && other.Spec.Address == "" {
+				served = append(served, other.Name)
+			}
+		}
+		if len(served) > 0 {
+			all = append(all, api.Problem{
+				Subject: api.Subject{Kind: api.KindWorkload, Name: w.Name}, Severity: api.HealthWarning,
+				Reason: reason.New(reason.AddressDown, "%s is down, so the clients of %s have lost %s, or will at the next boot", w.Name, slices.Min(served), w.Spec.Address).
+					WithCommand("drover start %s; or, to leave the address to %s for good: drover rm %[1]s", w.Name, w.Owner),
+			})
+		}
+	}
+	return all
+}

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/model/labels"
 	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // A drain leaves a stopped member behind, which is started there later.
@@ -30,6 +31,28 @@ func TestASetOnTwoHostsIsAProblem(t *testing.T) {
 		}
 		got := New(s).Problems
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || got[0].Code != reason.SetApart || !strings.HasPrefix(got[0].Command, c.want)) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestAHostsAddressWhoseServiceIsDownIsAProblemWhileOthersRun(t *testing.T) {
+	for name, c := range map[string]struct {
+		web, mail record.Workload
+		isProblem bool
+	}{
+		"both run":         {},
+		"web is down":      {web: record.Workload{Life: record.Exited}, isProblem: true},
+		"web restarts":     {web: record.Workload{Life: record.Exited, End: &workload.End{Restarting: true}}},
+		"both are down":    {web: record.Workload{Life: record.Exited}, mail: record.Workload{Life: record.Exited}},
+		"mail has its own": {web: record.Workload{Life: record.Exited}, mail: record.Workload{Spec: workload.Spec{Address: "10.0.0.6/24"}}},
+	} {
+		s := source(nil)
+		c.web.Name, c.web.Labels = "web", labels.Set{api.SetLabel: "site", api.HostAddressLabel: "alpha"}
+		c.web.Spec = workload.Spec{Kind: workload.Adopt, Address: "10.0.0.5/24"}
+		c.mail.Name, c.mail.Labels = "mail", labels.Set{api.SetLabel: "site"}
+		s.Record.Workloads["web"], s.Record.Workloads["mail"] = c.web, c.mail
+		if got := New(s).Problems; (len(got) == 1 && got[0].Code == reason.AddressDown) != c.isProblem || len(got) > 1 {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 )
 
 // Set is the workloads that move, are protected and are recovered together. A lone workload is a set of one without a name.
@@ -24,6 +25,11 @@ func (w Workload) SetName() string { return w.Labels[api.SetLabel] }
 
 // Project returns the name of its compose project if that was adopted as a whole, or "".
 func (w Workload) Project() string { return w.Labels[api.ProjectLabel] }
+
+// HasHostAddress reports whether the workload has an address that was a host's own.
+func (w Workload) HasHostAddress() bool {
+	return w.Labels[api.HostAddressLabel] != "" && w.Spec.Kind == workload.Adopt && w.Spec.Address != "" && w.Spec.Network == ""
+}
 
 // InSetWith reports whether two workloads are members of one named set.
 func (w Workload) InSetWith(other Workload) bool {

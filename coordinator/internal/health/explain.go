@@ -158,7 +158,7 @@ func (e *explainer) workload(ctx context.Context, name string) (string, error) {
 	e.add(api.KindWorkload, name, w.Reasons...)
 	if set := w.Labels[api.SetLabel]; set != "" {
 		e.node.Read(func(s *record.State) {
-			for _, p := range append(overview.SetsApart(s), sets.PartlyProtected(s)...) {
+			for _, p := range slices.Concat(overview.SetsApart(s), overview.AddressesDown(s), sets.PartlyProtected(s)) {
 				if s.Workloads[p.Name].Labels[api.SetLabel] == set {
 					e.add(p.Kind, p.Name, p.Reason)
 				}

@@ -61,7 +61,7 @@ func (l *Lifecycle) handBack(ctx context.Context, w record.Workload) (out api.Ha
 		l.awaitPointsDeleted(ctx, w)
 	}
 	out.Removal, err = l.release(ctx, w.Name, func(ctx context.Context, now record.Workload, host workerapi.Calls) *errs.Error {
-		if now.Spec.Address == "" || now.Spec.Network != "" || hasHostAddress(now) {
+		if now.Spec.Address == "" || now.Spec.Network != "" || now.HasHostAddress() {
 			return nil
 		}
 		unit, err := host.KeepAddress(ctx, now.Spec)

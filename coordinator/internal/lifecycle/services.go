@@ -321,7 +321,7 @@ func (l *Lifecycle) splitProject(ctx context.Context, w record.Workload) error {
 func leftByRelease(stays *api.Removal, w record.Workload) {
 	keep(stays, w.Owner, w.Spec, false)
 	stays.Unit = unitLeft(w)
-	if hasHostAddress(w) {
+	if w.HasHostAddress() {
 		stays.Inherited = []api.Inherited{{Host: w.Owner, Address: w.Spec.Address}}
 	} else if w.Spec.Network == "" {
 		stays.Address = w.Spec.Address

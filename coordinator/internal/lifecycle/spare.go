@@ -157,7 +157,7 @@ func (l *Lifecycle) awaitReaddressed(ctx context.Context, name string, done work
 // forgetWithAddress is forget. If the workload has a host's former address, its owner keeps that for good, because clients
 // know no other.
 func (l *Lifecycle) forgetWithAddress(ctx context.Context, w record.Workload, stays *api.Removal, order func(context.Context) *errs.Error) error {
-	if !hasHostAddress(w) {
+	if !w.HasHostAddress() {
 		return l.forget(ctx, w, order)
 	}
 	var done workerapi.Readdressed
@@ -183,8 +183,4 @@ func (l *Lifecycle) forgetWithAddress(ctx context.Context, w record.Workload, st
 		l.awaitReaddressed(context.WithoutCancel(ctx), w.Owner, done)
 	}
 	return err
-}
-
-func hasHostAddress(w record.Workload) bool {
-	return w.Labels[api.HostAddressLabel] != "" && w.Spec.Kind == workload.Adopt && w.Spec.Address != "" && w.Spec.Network == ""
 }

@@ -18,6 +18,7 @@ const (
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
 	SetApart          = "set-apart"
+	AddressDown       = "address-down"
 	SetUnprotected    = "set-unprotected"
 	ServiceDown       = "service-down"
 	ServiceStopped    = "service-stopped"
@@ -166,6 +167,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected service than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
+	{AddressDown, "The service that has a host's former address is down, and other members of its set depend on that address."},
 	{SetUnprotected, "Only some members of a set are protected, or recovered automatically, so a recovery would bring back a part."},
 	{ServiceDown, "A service of a compose project has failed, does not start, restarts again and again, or is unhealthy."},
 	{ServiceStopped, "A service of a compose project was stopped or removed with docker, or has left the others."},

@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/testenv/internal/fixture"
 )
@@ -134,6 +135,16 @@ func TestTheNextLeaderCompletesTheChangeAndARemovalLeavesTheAddressWithOneHost(t
 	fixture.Sh(t, s.Beta.Host, "systemctl stop web")
 	s.AwaitState(t, "web", workload.Exited)
 	fixture.Dial(t, s.Client, mail).Close()
+	s.AwaitProblem(t, reason.AddressDown, "")
+	s.do(t, "stop set/web")
+	s.AwaitNoProblem(t, reason.AddressDown, "")
+	s.do(t, "start mail")
+	s.AwaitProblem(t, reason.AddressDown, "")
+	s.do(t, "start web")
+	s.AwaitNoProblem(t, reason.AddressDown, "")
+	fixture.Dial(t, s.Client, mail).Close()
+	s.do(t, "stop set/web")
+	s.do(t, "start mail")
 	s.do(t, "rm web")
 	awaitAddresses(t, s.Beta, "10.77.0.13", "fd77::13", own)
 	s.do(t, "release mail")
