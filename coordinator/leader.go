@@ -79,6 +79,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.status.TrialOf = l.drills.TrialOf
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
+	l.lifecycle.SuggestHost = l.plans.SuggestHost
+	l.moves.SuggestHost = l.plans.SuggestHost
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.maintenances.Networks = l.networks
 	l.maintenances.OwnCopies, l.status.OwnCopies = l.preparation.Warnings, l.preparation.HostReasons

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/status"
+	"drover/coordinator/internal/plans"
 	"drover/coordinator/plan"
 	"drover/testenv/bench/sample"
 )
@@ -27,9 +27,9 @@ func (f *manyHosts) measurePlanning() {
 	p := must(plan.New(plan.Drain(req), time.Now()))(t)
 	p.State, p.Items = api.PlanRunning, report.Items
 	first := processorSeconds(func() {
-		var sc status.Scope
+		var sc plans.Scope
 		sc.Add(p)
-		plan.Next(p, leader.lead.Load().status.PlanState(sc))
+		plan.Next(p, leader.lead.Load().plans.StateOf(sc))
 	})
 	sample.Print(fmt.Sprintf("a drain of %d hosts: dry run", hosts), "ms", 1000*dry)
 	sample.Print(fmt.Sprintf("a drain of %d hosts: first decision", hosts), "ms", 1000*first)

@@ -14,7 +14,6 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/life"
-	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -26,6 +25,8 @@ import (
 type Lifecycle struct {
 	// RefuseOnlyCopies returns an error if something would be lost with a host. Set it before the first call.
 	RefuseOnlyCopies func(ctx context.Context, host string) (api.LocalSummary, error)
+	// SuggestHost is plans.Plans.SuggestHost. Set it before the first call.
+	SuggestHost func(w api.Workload, refused map[string]string) (host, whyNot string)
 
 	node   *base.Node
 	fleet  *fleet.Fleet
@@ -252,7 +253,7 @@ func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final m
 
 // place returns the host for a workload that is to be started.
 func (l *Lifecycle) place(req api.RunRequest) (string, error) {
-	host, not := plan.Suggest(api.Workload{Name: req.Spec.Name, Group: req.Group}, l.status.PlanState(status.Scope{Group: req.Group}))
+	host, not := l.SuggestHost(api.Workload{Name: req.Spec.Name, Group: req.Group}, nil)
 	if host == "" {
 		return "", errs.New(errs.Refused, "no host can take %s: %s", req.Spec.Name, not).WithNext("name one with --host")
 	}

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/status"
-	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -69,7 +67,7 @@ func (mv *Moves) checkTargets(ctx context.Context, all *set, to string, check se
 	if to != Anywhere {
 		return checkOn(to)
 	}
-	refused := map[plan.Move]string{}
+	refused := map[string]string{}
 	for {
 		target, err := mv.chooseTarget(w, refused)
 		if err != nil {
@@ -79,7 +77,7 @@ func (mv *Moves) checkTargets(ctx context.Context, all *set, to string, check se
 		if err == nil || ctx.Err() != nil || exam.Unfinished() || errors.As(err, new(UnmovableError)) {
 			return exam, err
 		}
-		refused[plan.Move{Workload: w.Name, Host: target}] = err.Error()
+		refused[target] = err.Error()
 	}
 }
 
@@ -285,10 +283,8 @@ func report(w record.Workload, exam Examination, err error) (api.DoctorReport, e
 }
 
 // chooseTarget returns the best host for a workload that is to move.
-func (mv *Moves) chooseTarget(w record.Workload, refused map[plan.Move]string) (string, error) {
-	s := mv.status.PlanState(status.Scope{Group: w.Group, Workloads: []string{w.Name}})
-	s.Refused = refused
-	host, not := plan.Suggest(mv.status.WorkloadNow(w, time.Now()), s)
+func (mv *Moves) chooseTarget(w record.Workload, refused map[string]string) (string, error) {
+	host, not := mv.SuggestHost(mv.status.WorkloadNow(w, time.Now()), refused)
 	if host == "" {
 		return "", errs.New(errs.Refused, "%s can move nowhere: %s", w.Name, not).
 			WithNext("fix one of them, or let another host join; drover doctor %s --to HOST says all that the doctor finds there", w.Name)

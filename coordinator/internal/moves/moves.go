@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/drive"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
@@ -25,8 +26,9 @@ type Moves struct {
 	status    *status.Status
 	lifecycle *lifecycle.Lifecycle
 
-	// Projects is set before the first call.
-	Projects Projects
+	// These are set before the first call.
+	Projects    Projects
+	SuggestHost func(w api.Workload, refused map[string]string) (host, whyNot string) // plans.Plans.SuggestHost
 
 	drivers *drive.Set
 	dryRuns base.Claims // workloads of which a dry run is under way

@@ -8,7 +8,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -25,7 +24,7 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 		return report, err
 	}
 	ps.node.Read(func(s *record.State) { spec.Name = plan.NameAmong(s.Plans, spec, time.Now()) })
-	s := ps.status.PlanState(status.Scope{Hosts: hosts, Past: true})
+	s := ps.StateOf(Scope{Hosts: hosts, Past: true})
 	workloads := 0
 	for _, host := range hosts {
 		workloads += s.Owned[host]
@@ -94,7 +93,7 @@ func (ps *Plans) Return(ctx context.Context, req api.ReturnRequest) (report api.
 		return report, err
 	}
 	req.Options.Clients = workerapi.LeaveClients // they go back to where their clients have known them
-	s := ps.status.PlanState(status.Scope{Workloads: ps.drainedFrom(req.Hosts), Past: true})
+	s := ps.StateOf(Scope{Workloads: ps.drainedFrom(req.Hosts), Past: true})
 	spec, stay := plan.Return(req, s)
 	if err := cmp.Or(plan.Validate(spec), ps.mayMoveCold(ctx, spec)); err != nil && len(spec.Migrations) > 0 {
 		return report, err

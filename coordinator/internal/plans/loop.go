@@ -10,7 +10,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
@@ -113,25 +112,25 @@ func (p *planner) duePlans(tick bool) (due []api.Plan, state plan.State) {
 		p.waker.wake(name)
 	}
 	var over []string
-	var e status.Excerpt
+	var e excerpt
 	p.node.Read(func(s *record.State) {
 		if due, over = p.waker.due(s, tick, time.Now()); len(due) == 0 {
 			return
 		}
-		var sc status.Scope
+		var sc Scope
 		for _, pl := range due {
 			sc.Add(pl)
 		}
 		for move := range starting {
 			sc.Workloads = append(sc.Workloads, move.Workload)
 		}
-		e = p.status.Excerpt(s, sc)
+		e = excerptOf(s, sc)
 	})
 	for _, name := range over {
 		p.forget(name)
 		delete(p.claims, name)
 	}
-	state = p.status.Join(e)
+	state = e.join(p.status)
 	state.Starting, state.Files = starting, files
 	return due, state
 }

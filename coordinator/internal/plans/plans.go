@@ -158,9 +158,9 @@ func (ps *Plans) Midway(p api.Plan) bool { return plan.Midway(p, ps.stateOf(p)) 
 
 // stateOf returns what a decision about a plan needs, without the doctor's findings.
 func (ps *Plans) stateOf(p api.Plan) plan.State {
-	var scope status.Scope
+	var scope Scope
 	scope.Add(p)
-	s := ps.status.PlanState(scope)
+	s := ps.StateOf(scope)
 	s.Refused = map[plan.Move]string{}
 	return s
 }

@@ -12,7 +12,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/moves"
-	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
@@ -38,12 +37,12 @@ func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) 
 
 // RehearseWaves is rehearse for drains that follow each other. The doctor sees each tree where it is now.
 func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) (all []plan.Wave, warnings []api.Warning, err error) {
-	scope := status.Scope{Past: true}
+	scope := Scope{Past: true}
 	for _, spec := range ws.Drains {
 		scope.Hosts = append(scope.Hosts, spec.Drained()...)
 	}
 	var items []api.PlanResult
-	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State) []api.PlanResult {
+	warnings, err = ps.consult(ctx, name, ps.StateOf(scope), func(s plan.State) []api.PlanResult {
 		all, items = ws.Rehearse(s), nil
 		for _, wave := range all {
 			items = append(items, wave.Items...)

@@ -10,9 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
 	"drover/internal/linux/oldkernel"
 )
+
+// pageSize is the size of a page on every machine that drover supports.
+const pageSize = 4096
 
 // Entry describes one page.
 type Entry uint64
@@ -65,7 +67,7 @@ func (e Entry) Frame() uint64 {
 
 // Read fills entries from the page at addr on. It returns io.EOF if the address space no longer exists.
 func Read(f *os.File, addr uint64, entries []Entry) error {
-	_, err := f.ReadAt(Bytes(entries), int64(addr/image.PageSize*EntrySize))
+	_, err := f.ReadAt(Bytes(entries), int64(addr/pageSize*EntrySize))
 	return err
 }
 
@@ -85,7 +87,7 @@ func Each(f *os.File, start, end uint64, use func(addr uint64, entries []Entry) 
 	buf, _ := buffers.Get().(*[perRead]Entry)
 	defer buffers.Put(buf)
 	for start < end {
-		entries := buf[:min(perRead-start/image.PageSize%perRead, (end-start)/image.PageSize)]
+		entries := buf[:min(perRead-start/pageSize%perRead, (end-start)/pageSize)]
 		if len(entries) == 0 {
 			return io.ErrShortBuffer // end is no page's
 		}
@@ -95,7 +97,7 @@ func Each(f *os.File, start, end uint64, use func(addr uint64, entries []Entry) 
 		if err := use(start, entries); err != nil {
 			return err
 		}
-		start += uint64(len(entries)) * image.PageSize
+		start += uint64(len(entries)) * pageSize
 	}
 	return nil
 }

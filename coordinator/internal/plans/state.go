@@ -1,4 +1,4 @@
-package status
+package plans
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/status"
 	"drover/coordinator/maintain"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
@@ -30,8 +31,8 @@ func (sc *Scope) Add(p api.Plan) {
 	}
 }
 
-// Excerpt is what a decision needs of the record.
-type Excerpt struct {
+// excerpt is what a decision needs of the record.
+type excerpt struct {
 	hosts      []record.Host
 	drainsNext map[string]int // SetUpcomingDrains may lag behind the step that has begun a drain
 	workloads  map[string]record.Workload
@@ -39,10 +40,10 @@ type Excerpt struct {
 	state      plan.State // the part that comes from the record alone
 }
 
-// Excerpt copies from the record the workloads that are in the scope or being migrated, the members of their groups and
+// excerptOf copies from the record the workloads that are in the scope or being migrated, the members of their groups and
 // sets, the migrations and the hosts.
-func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
-	e := Excerpt{hosts: base.Sorted(s.Hosts), drainsNext: maintain.DrainsNext(s.Maintenances), workloads: map[string]record.Workload{}}
+func excerptOf(s *record.State, sc Scope) excerpt {
+	e := excerpt{hosts: base.Sorted(s.Hosts), drainsNext: maintain.DrainsNext(s.Maintenances), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
 	e.state.Split = s.Level() == protocol.Previous // that record could neither keep the flag nor undo a drain
 	for name := range s.Hosts {
@@ -88,8 +89,8 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	return e
 }
 
-// Join adds to an excerpt what hosts and drivers have said.
-func (v *Status) Join(e Excerpt) plan.State {
+// join adds to an excerpt what hosts and drivers have said.
+func (e excerpt) join(v *status.Status) plan.State {
 	s := e.state
 	s.Now = time.Now().UTC()
 	s.Hosts, s.Workloads = make([]api.Host, 0, len(e.hosts)), make([]api.Workload, 0, len(e.workloads))
@@ -111,9 +112,24 @@ func (v *Status) Join(e Excerpt) plan.State {
 	return s.Indexed()
 }
 
-// PlanState returns the input that package plan needs to decide about the workloads in a scope.
-func (v *Status) PlanState(sc Scope) plan.State {
-	var e Excerpt
-	v.node.Read(func(s *record.State) { e = v.Excerpt(s, sc) })
-	return v.Join(e)
+// StateOf returns all that a decision about the workloads in a scope needs.
+func (ps *Plans) StateOf(sc Scope) plan.State {
+	var e excerpt
+	ps.node.Read(func(s *record.State) { e = excerptOf(s, sc) })
+	return e.join(ps.status)
+}
+
+// SuggestHost returns the best host for a workload that no plan moves, or "" and why there is none. w has no owner if it
+// is yet to be started. refused has the hosts that the doctor has ruled out, with the reasons.
+func (ps *Plans) SuggestHost(w api.Workload, refused map[string]string) (host, whyNot string) {
+	scope := Scope{Group: w.Group}
+	if w.Owner != "" {
+		scope.Workloads = []string{w.Name}
+	}
+	s := ps.StateOf(scope)
+	s.Refused = map[plan.Move]string{}
+	for host, why := range refused {
+		s.Refused[plan.Move{Workload: w.Name, Host: host}] = why
+	}
+	return plan.Suggest(w, s)
 }
