@@ -22,13 +22,13 @@ var notYAML = []struct {
 }
 
 // WhyNotYAML explains what is wrong with a text for which the parser has returned err.
-func WhyNotYAML(text []byte, err error) string {
+func WhyNotYAML(content []byte, err error) string {
 	syntax, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok { // it is YAML
 		return err.Error()
 	}
 	n := 0
-	decoded, _ := textfile.Decode(text) // what is no text has no lines
+	decoded, _ := textfile.Decode(content) // what is no text has no lines
 	for line := range strings.Lines(decoded) {
 		n++
 		for _, fault := range notYAML {

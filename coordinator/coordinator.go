@@ -64,7 +64,7 @@ type Coordinator struct {
 	cfg     Config
 	node    *base.Node
 	members *members.Members
-	relay   *heartbeats.Relay
+	relay   *heartbeats.HeartbeatRelay
 	api     net.Listener
 	lead    atomic.Pointer[lead] // nil unless it is the leader and ready
 	close   sync.Once

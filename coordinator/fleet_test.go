@@ -151,11 +151,11 @@ func (f *manyHosts) beat(ctx context.Context, h *modelHost, draws *rand.Rand) {
 		return conn, err
 	}))
 	defer pool.Close()
-	heart := uplink.Heart{To: uplink.New(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
+	heart := uplink.Heart{To: uplink.NewUplink(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
 		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})}
 	wait.Sleep(ctx, time.Duration(draws.Int64N(int64(time.Second))))
-	uplink.Pace(ctx, func() error {
+	uplink.HeartPace(ctx, func() error {
 		hb := h.hb
 		hb.Workloads, hb.Facts.Load1 = slices.Clone(hb.Workloads), float64(draws.IntN(400))/100
 		for i := range hb.Workloads {

@@ -35,14 +35,14 @@ type lead struct {
 	fleet        *fleet.Fleet
 	status       *status.Status
 	local        *local.Inventories
-	lifecycle    *lifecycle.Lifecycle
+	lifecycle    *lifecycle.Services
 	moves        *moves.Moves
 	discovery    *discovery.Discovery
 	preparation  *preparation.Preparer
 	networks     *networks.Networks
-	heartbeats   *heartbeats.Receiver
+	heartbeats   *heartbeats.HeartbeatReceiver
 	protection   *protection.Protector
-	projects     *projects.Projects
+	projects     *projects.ComposeProjects
 	archive      *archive.Archive
 	recovery     *recovery.Recovery
 	drills       *drills.Drills
@@ -60,23 +60,23 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	n, l := c.node, &lead{}
 	l.fleet = fleet.New(ctx, n, c.members, c.cfg.Workers, time.Now())
 	l.status = status.New(n, l.fleet)
-	l.local = local.New(n, l.fleet)
+	l.local = local.NewInventories(n, l.fleet)
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
 	l.lifecycle.RefuseOnlyCopies = l.local.RefuseOnlyCopies
 	l.moves = moves.New(n, c.members, l.fleet, l.status, l.lifecycle)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
-	l.preparation = preparation.New(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
+	l.preparation = preparation.NewPreparer(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
 	l.networks = networks.New(n, l.fleet)
-	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
+	l.heartbeats = heartbeats.newHeartbeatReceiver(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.moves.SetPrelude(l.protection.BeforeMove)
-	l.projects = &projects.Projects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
+	l.projects = &projects.ComposeProjects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
 	l.moves.Projects = l.projects
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
-	l.archive = archive.New(n, l.fleet, l.protection)
+	l.archive = archive.NewArchive(n, l.fleet, l.protection)
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
 	l.recovery.Archive = l.archive
-	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
+	l.drills = drills.NewDrills(n, l.fleet, l.status, l.protection, l.recovery)
 	l.status.TrialOf = l.drills.TrialOf
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.lifecycle.SuggestHost = l.plans.SuggestHost
@@ -84,8 +84,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.maintenances.Networks = l.networks
 	l.maintenances.OwnCopies, l.status.OwnCopies = l.preparation.Warnings, l.preparation.HostReasons
-	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
-	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
+	l.takeover = takeover.NewTakeover(n, l.fleet, l.lifecycle)
+	l.backups = backups.NewBackups(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
 	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report, l.networks.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
@@ -95,7 +95,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 }
 
 // receiver returns the part that processes heartbeats, or nil if this coordinator does not lead.
-func (c *Coordinator) receiver() *heartbeats.Receiver {
+func (c *Coordinator) receiver() *heartbeats.HeartbeatReceiver {
 	if l := c.lead.Load(); l != nil {
 		return l.heartbeats
 	}

@@ -24,7 +24,7 @@ func (f *manyHosts) measurePlanning() {
 	if report.Forecast == nil || report.Forecast.Moves != 10*hosts {
 		t.Errorf("a dry run of %d hosts says %+v", hosts, report.Forecast)
 	}
-	p := must(plan.New(plan.Drain(req), time.Now()))(t)
+	p := must(plan.NewPlan(plan.Drain(req), time.Now()))(t)
 	p.State, p.Items = api.PlanRunning, report.Items
 	first := processorSeconds(func() {
 		var sc plans.Scope

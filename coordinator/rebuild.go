@@ -55,8 +55,8 @@ type RebuildReport struct {
 	DryRun      bool     `json:"dry_run,omitempty"`
 }
 
-// rebuild is one run of Rebuild or Restore.
-type rebuild struct {
+// rebuilding is one run of Rebuild or Restore.
+type rebuilding struct {
 	RebuildOptions
 	self  string
 	state *record.State
@@ -98,7 +98,7 @@ func (cfg Config) mayLead() error {
 	return nil
 }
 
-func newRebuild(cfg Config, o RebuildOptions, s *record.State) *rebuild {
+func newRebuild(cfg Config, o RebuildOptions, s *record.State) *rebuilding {
 	keys := map[string]string{} // without a majority the hosts' certificates may have expired
 	for name, h := range s.Hosts {
 		keys[pki.Worker(name).String()] = h.Key
@@ -107,11 +107,11 @@ func newRebuild(cfg Config, o RebuildOptions, s *record.State) *rebuild {
 		cfg.Dial = link.DialTCP
 	}
 	pool := link.NewPoolFor(link.AsDaemon(cfg.Identity).Knowing(keys), link.WithDial(cfg.Dial))
-	return &rebuild{RebuildOptions: o, self: cfg.Name, state: s, pool: pool}
+	return &rebuilding{RebuildOptions: o, self: cfg.Name, state: s, pool: pool}
 }
 
 // correct fences the old coordinators, of which those in running answer, and corrects r.state by what the hosts have.
-func (r *rebuild) correct(ctx context.Context, report *RebuildReport, running []record.Member) error {
+func (r *rebuilding) correct(ctx context.Context, report *RebuildReport, running []record.Member) error {
 	now := time.Now().UTC()
 	for name, address := range r.Hosts {
 		if err := errors.Join(workload.ValidName("host", name), base.ValidAddress(address)); err != nil {
@@ -154,7 +154,7 @@ func (r *rebuild) correct(ctx context.Context, report *RebuildReport, running []
 }
 
 // apply changes s by the surveys, and lists the changes.
-func (r *rebuild) apply(s *record.State, how record.Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
+func (r *rebuilding) apply(s *record.State, how record.Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
 	for name := range r.Hosts {
 		h := s.Hosts[name]
 		if h.Key = cmp.Or(surveys[name].Key, h.Key); h.Key == "" {
@@ -166,7 +166,7 @@ func (r *rebuild) apply(s *record.State, how record.Rebuilt, surveys map[string]
 }
 
 // ask makes a call to a machine. silent says that nothing has answered.
-func (r *rebuild) ask(ctx context.Context, who pki.Principal, address, path string, in, out any) (silent bool, err error) {
+func (r *rebuilding) ask(ctx context.Context, who pki.Principal, address, path string, in, out any) (silent bool, err error) {
 	within := surveyWithin
 	if slices.Contains(r.Off, who.Name) {
 		within = offWithin
@@ -184,7 +184,7 @@ func (r *rebuild) ask(ctx context.Context, who pki.Principal, address, path stri
 }
 
 // checkCoordinators refuses unless the majority is lost and this record is the newest. It returns the others that run.
-func (r *rebuild) checkCoordinators(ctx context.Context, old *consensus.Offline) (running []record.Member, err error) {
+func (r *rebuilding) checkCoordinators(ctx context.Context, old *consensus.Offline) (running []record.Member, err error) {
 	s := r.state
 	if _, member := s.Members[r.self]; !member || !s.CanBeFenced() {
 		return nil, errs.New(errs.Refused, "%s was removed, or its record is of a release that cannot be fenced", r.self).
@@ -226,7 +226,7 @@ func (r *rebuild) checkCoordinators(ctx context.Context, old *consensus.Offline)
 }
 
 // isMajority reports whether this coordinator and the others have most of the votes.
-func (r *rebuild) isMajority(others []record.Member, votes map[string]bool) bool {
+func (r *rebuilding) isMajority(others []record.Member, votes map[string]bool) bool {
 	n := 0
 	for name := range votes {
 		if name == r.self || slices.ContainsFunc(others, func(m record.Member) bool { return m.Name == name }) {
@@ -245,7 +245,7 @@ func newerLog(st api.ClusterStatus, own consensus.Position) bool {
 }
 
 // survey asks all hosts what they have. If generation is not 0, they refuse older coordinators from then on.
-func (r *rebuild) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
+func (r *rebuilding) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
 	var mu sync.Mutex
 	var calls errgroup.Group
 	calls.SetLimit(surveyAtOnce)

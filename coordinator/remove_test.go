@@ -162,7 +162,7 @@ func TestHealthNamesAStoppedServiceThatOnlyItsHostHasRemoved(t *testing.T) {
 		c.runDB("alpha")
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
 		c.world.fail(fault{host: "alpha", call: "Remove", after: true, then: func() {
-			wait.Sleep(t.Context(), 3*life.Late)
+			wait.Sleep(t.Context(), 3*life.ReportDelay)
 			if why := c.why(reason.WorkloadLost); why.Code != "" {
 				t.Errorf("while it is being removed: %s", why.Text)
 			}

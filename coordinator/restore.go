@@ -27,7 +27,9 @@ import (
 type Backup = backups.Backup
 
 // ReadBackup decrypts what api.Calls.Backup wrote.
-func ReadBackup(r io.Reader, key recoverykey.Key) (Backup, error) { return backups.Decode(r, key) }
+func ReadBackup(r io.Reader, key recoverykey.Key) (Backup, error) {
+	return backups.DecodeBackup(r, key)
+}
 
 // Restore is Rebuild for a cluster that has lost all its coordinators. It writes the record of a backup to cfg.DataDir,
 // which must have none, once the hosts have corrected it. admin, if not nil, is added to the operators.
@@ -58,7 +60,7 @@ func Restore(ctx context.Context, cfg Config, b Backup, admin *api.Operator, o R
 
 // allCoordinatorsGone refuses if a coordinator of the backup answers, or is silent and not vouched for. The one whose
 // address the new coordinator has needs no word.
-func (r *rebuild) allCoordinatorsGone(ctx context.Context, address string) error {
+func (r *rebuilding) allCoordinatorsGone(ctx context.Context, address string) error {
 	var missing []string
 	for _, m := range base.Sorted(r.state.Members) {
 		silent, err := r.ask(ctx, pki.Coordinator(m.Name), m.Address, members.SelfPath, nil, &api.ClusterStatus{})

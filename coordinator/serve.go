@@ -90,7 +90,7 @@ func (c *Coordinator) Handler() http.Handler {
 // ownHandler returns the handler of the calls that this coordinator answers itself.
 func (c *Coordinator) ownHandler() http.Handler {
 	usual := api.NewHandler(c.API(), c.authorize)
-	pods := podrole.Handler(c.API(), usual) // no need admits the role pods
+	pods := podrole.podRoleHandler(c.API(), usual) // no need admits the role pods
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p, _ := link.PeerFrom(r.Context()); p.Role == pki.RoleOperator && p.Level == pki.LevelPods {
 			pods.ServeHTTP(w, r)

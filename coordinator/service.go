@@ -47,9 +47,9 @@ type service struct {
 	*discovery.Discovery
 	*drillsPart
 	*healthPart
-	*heartbeats.Receiver
-	*heartbeats.Relay
-	*lifecycle.Lifecycle
+	*heartbeats.HeartbeatReceiver
+	*heartbeats.HeartbeatRelay
+	*lifecycle.Services
 	*local.Inventories
 	*maintenancesPart
 	*members.Members
@@ -106,7 +106,7 @@ func (s service) Protect(ctx context.Context, name string, p api.Protection) (ap
 }
 
 func (s service) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
-	return execs.Open(ctx, s.node, s.fleet, name, req)
+	return execs.OpenExec(ctx, s.node, s.fleet, name, req)
 }
 
 // RemoveHost returns when the other hosts have closed the tunnel to the removed one.

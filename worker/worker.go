@@ -18,33 +18,33 @@ import (
 
 type (
 	// Config is what the daemon is started with.
-	Config = agent.Config
+	Config = agent.AgentConfig
 	// Parts are the daemon's replaceable components.
-	Parts = agent.Parts
+	Parts = agent.AgentParts
 	// NetworkSettings are what a host's configuration says about cluster networks.
 	NetworkSettings = routed.Settings
 	// UpgradeReport is the result of CheckUpgrade.
-	UpgradeReport = upgrade.Report
+	UpgradeReport = upgrade.upgradeReport
 )
 
 // New prepares the daemon's directories, journal and workloads, but does not serve yet. The caller must call Run, which
 // also releases those resources.
-func New(cfg Config) (*agent.Agent, error) { return agent.New(cfg) }
+func New(cfg Config) (*agent.Agent, error) { return agent.newAgent(cfg) }
 
 // CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
-func CheckSpill(dir string) error { return agent.CheckSpill(dir) }
+func CheckSpill(dir string) error { return agent.checkSpill(dir) }
 
 // CheckUpgrade finds what stands in the way of replacing this host's daemons by this program. It changes nothing.
 func CheckUpgrade(ctx context.Context, stateDir, runDir string) (UpgradeReport, error) {
-	return upgrade.Check(ctx, stateDir, runDir)
+	return upgrade.checkUpgrade(ctx, stateDir, runDir)
 }
 
 // Helper runs the helper process that the command line asks for, and returns its exit code. args includes the program's
 // name. ran is false if it asks for none.
 func Helper(args []string) (code int, ran bool) {
 	switch filepath.Base(args[0]) {
-	case criushim.Name: // a container runtime starts it in place of CRIU
-		return criushim.Main(args[1:]), true
+	case criushim.ShimName: // a container runtime starts it in place of CRIU
+		return criushim.ShimMain(args[1:]), true
 	case placeholder.Name: // containerd's shim starts it in place of runc
 		return placeholder.Main(args[1:]), true
 	}

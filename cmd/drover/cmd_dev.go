@@ -154,8 +154,8 @@ func (d dev) own() error {
 // owned checks that no other user controls the directory. The trees' files and the run state are in directories that
 // only this user can enter.
 func (d dev) owned() error {
-	return cmp.Or(owned.Above(d.dir),
-		owned.Tree(d.dir, filepath.Join(d.dir, "run"), filepath.Join(d.dir, "worker", "workloads")))
+	return cmp.Or(owned.CheckOwnedAbove(d.dir),
+		owned.CheckOwnedTree(d.dir, filepath.Join(d.dir, "run"), filepath.Join(d.dir, "worker", "workloads")))
 }
 
 // join joins the worker to the cluster if needed, and returns once the coordinator is leader.

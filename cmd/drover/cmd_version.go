@@ -26,7 +26,7 @@ func (a *app) cmdVersion() *cobra.Command {
 }
 
 func versionOf() versionView {
-	return versionView{version(), releases.Current, releases.Commit(version()), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	return versionView{version(), releases.CurrentRelease, releases.Commit(version()), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 }
 
 // versionLine returns the output of `drover --version`.
@@ -46,7 +46,7 @@ func version() string {
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return releases.Current
+		return releases.CurrentRelease
 	}
 	return releases.Version(info.Settings)
 }

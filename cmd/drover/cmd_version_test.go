@@ -12,12 +12,12 @@ import (
 )
 
 func TestTheVersionHasTheReleaseAndTheCommit(t *testing.T) {
-	if v := versionOf(); !strings.HasPrefix(v.Version, releases.Current) || v.Release != releases.Current {
+	if v := versionOf(); !strings.HasPrefix(v.Version, releases.CurrentRelease) || v.Release != releases.CurrentRelease {
 		t.Errorf("a plain build says %+v", v)
 	}
 	defer func(was string) { release = was }(release)
-	release = releases.Current + "+20261226.090500.gae23504"
-	if v := versionOf(); v.Version != release || v.Release != releases.Current || v.Commit != "ae23504" {
+	release = releases.CurrentRelease + "+20261226.090500.gae23504"
+	if v := versionOf(); v.Version != release || v.Release != releases.CurrentRelease || v.Commit != "ae23504" {
 		t.Errorf("a build by make says %+v", v)
 	}
 }
@@ -26,7 +26,7 @@ func TestOlderMembersAreShownWithTheirRelease(t *testing.T) {
 	host := func(version string) api.Host {
 		return api.Host{Name: "alpha", Facts: workerapi.HostFacts{Version: version, CPUs: 1}}
 	}
-	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(releases.Current)
+	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(releases.CurrentRelease)
 	var mixed, same, one, status strings.Builder
 	render.Hosts{second, present}.WriteText(&mixed)
 	render.Hosts{second, second, host("")}.WriteText(&same)

@@ -26,7 +26,7 @@ func (f *fake) Mute(_ context.Context, req api.MuteRequest) (api.Health, error) 
 	}
 	now := time.Now()
 	mute := record.Mute{Mute: api.Mute{By: "me", Until: now.Add(req.For)}, Extent: overview.Extent(all, req.Code)}
-	return overview.Health(all, map[string]record.Mute{req.Code: mute}, now), nil
+	return overview.Summarize(all, map[string]record.Mute{req.Code: mute}, now), nil
 }
 
 func (f *fake) Explain(_ context.Context, name string) (api.Explanation, error) {

@@ -81,7 +81,7 @@ func (n *Node) change(ctx context.Context, begin func() raft.Future) error {
 	if n.handovers.Load() > 0 {
 		return errHandingOver
 	}
-	return wait(ctx, begin())
+	return awaitFuture(ctx, begin())
 }
 
 // handOver has a voter start an election, and waits until this node has lost the lead. It takes the first that is

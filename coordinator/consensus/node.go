@@ -367,8 +367,8 @@ func (n *Node) notLeader(err error) error {
 	return errs.New(errs.Unavailable, "coordinator %s does not lead: %w", n.self.Name, err).WithNext("try again")
 }
 
-// wait waits for a future, but not longer than ctx. Raft ends every future itself once leadership is lost.
-func wait(ctx context.Context, f raft.Future) error {
+// awaitFuture waits for a future, but not longer than ctx. Raft ends every future itself once leadership is lost.
+func awaitFuture(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {

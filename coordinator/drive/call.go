@@ -197,8 +197,8 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 	var restarting []migration.ID
 	d.log.Read(func(s *record.State) {
 		members, restarting = epochsOfMembers(s, m), Restarting(s, m)
-		if past = PastOf(s, m.Workload, m.Source, m.Target); m.Options.IsCold() {
-			past = PastCold(s, m.Workload)
+		if past = pastOf(s, m.Workload, m.Source, m.Target); m.Options.IsCold() {
+			past = pastCold(s, m.Workload)
 		}
 	})
 	source, src, dst := d.worker(migration.Source), d.host(migration.Source), d.host(migration.Target)

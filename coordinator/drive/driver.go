@@ -13,8 +13,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Log is the replicated record as a driver uses it.
-type Log interface {
+// DriverLog is the replicated record as a driver uses it.
+type DriverLog interface {
 	// Read calls f with the record; f keeps no reference to its maps.
 	Read(f func(*record.State))
 	// Changed returns a channel that is closed at the record's next change.
@@ -23,8 +23,8 @@ type Log interface {
 	Propose(ctx context.Context, by string, change record.Change) (uint64, error)
 }
 
-// Hosts reaches workers.
-type Hosts interface {
+// DriverHosts reaches workers.
+type DriverHosts interface {
 	Worker(h record.Host) workerapi.Worker
 	// Boot returns the host's last reported boot id, or "" if it has not reported to this leader.
 	Boot(name string) string
@@ -40,8 +40,8 @@ const (
 // channel happened.
 type driver struct {
 	id       migration.ID
-	log      Log
-	hosts    Hosts
+	log      DriverLog
+	hosts    DriverHosts
 	by       string // in whose name it proposes
 	slog     *slog.Logger
 	turns    *Turns
@@ -121,7 +121,7 @@ func (d *driver) refresh() (known bool) {
 func (d *driver) act(ctx context.Context) (again time.Time) {
 	again = d.view.Now.Add(idle)
 	wanted, acts := map[string]Action{}, Next(d.view)
-	if waits := Waits(acts); !slices.Equal(waits, d.waits) {
+	if waits := waits(acts); !slices.Equal(waits, d.waits) {
 		d.waits = waits
 		d.waiting(waits)
 	}

@@ -24,7 +24,7 @@ func TestAMemberThatIsReadyWaitsForItsSet(t *testing.T) {
 			t.Errorf("it goes on to %s", a.Do)
 		}
 	}
-	if reason.Find(Waits(acts), reason.WaitsForSet).Code == "" {
-		t.Errorf("it waits for %v", Waits(acts))
+	if reason.Find(waits(acts), reason.WaitsForSet).Code == "" {
+		t.Errorf("it waits for %v", waits(acts))
 	}
 }

@@ -15,9 +15,9 @@ const (
 	leastWitnesses = 3
 )
 
-// PastOf returns the live moves that correct the prediction for a workload, newest first: its own between these hosts,
+// pastOf returns the live moves that correct the prediction for a workload, newest first: its own between these hosts,
 // else its own anywhere, else the last of each other workload from source to target, if there are several.
-func PastOf(s *record.State, workload, source, target string) []workerapi.PastMove {
+func pastOf(s *record.State, workload, source, target string) []workerapi.PastMove {
 	own := latest(s, func(m record.Migration) bool { return live(m) && isOf(m, s.Workloads[workload]) })
 	here := slices.DeleteFunc(slices.Clone(own), func(m record.Migration) bool {
 		return (m.Source != source || m.Target != target) && (m.Source != target || m.Target != source)
@@ -41,8 +41,8 @@ func PastOf(s *record.State, workload, source, target string) []workerapi.PastMo
 	return timesOf(others)
 }
 
-// PastCold returns the measured times of a workload's latest cold moves, newest first.
-func PastCold(s *record.State, workload string) (past []workerapi.PastMove) {
+// pastCold returns the measured times of a workload's latest cold moves, newest first.
+func pastCold(s *record.State, workload string) (past []workerapi.PastMove) {
 	for _, p := range timesOf(latest(s, func(m record.Migration) bool { return m.Options.IsCold() && isOf(m, s.Workloads[workload]) })) {
 		p.Way = workerapi.WayCold
 		past = append(past, p)

@@ -28,7 +28,7 @@ func TestASourceHearsOfTheLastMovesOnItsWay(t *testing.T) {
 	put(42, "a", "c", 100, 20, 30)
 	put(43, "a", "b", 100, 20, 0) // rolled back
 	put(44, "a", "b", 0, 0, 50)   // by a version that did not say
-	past := PastOf(s, "db", "a", "b")
+	past := pastOf(s, "db", "a", "b")
 	if len(past) != mostPast || past[0].Took != 40*time.Millisecond || past[1].Took != 39*time.Millisecond || past[0].Own != 100*time.Millisecond {
 		t.Errorf("%d moves, %+v first", len(past), past[:min(2, len(past))])
 	}
@@ -59,7 +59,7 @@ func TestOneWorkloadsErrorIsNotAnothersCorrection(t *testing.T) {
 			}
 		}
 		var got []int
-		for _, p := range PastOf(s, "db", "a", "b") {
+		for _, p := range pastOf(s, "db", "a", "b") {
 			got = append(got, int(p.Took.Milliseconds()))
 		}
 		if !slices.Equal(got, c.want) {

@@ -13,46 +13,46 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Set keeps one driver for each migration that is under way, as long as this coordinator leads.
-type Set struct {
+// Drivers keeps one driver for each migration that is under way, as long as this coordinator leads.
+type Drivers struct {
 	// Prelude plans what a migration waits for first. It may be set before Run.
 	Prelude func(record.Migration) Prelude
 
-	log   Log
-	hosts Hosts
+	log   DriverLog
+	hosts DriverHosts
 	by    string
 	slog  *slog.Logger
 	turns Turns
 
 	mu          sync.Mutex
-	live        map[migration.ID]Live
+	live        map[migration.ID]LiveMove
 	ended       []migration.ID                        // those in live that have ended, oldest first
 	inventories map[migration.ID]*workerapi.Inventory // of migrations just admitted
 	changed     notify.Signal                         // fires when live changes
 }
 
-// Live is a driver's unreplicated state of a migration. It is lost when the leader changes.
-type Live struct {
+// LiveMove is a driver's unreplicated state of a migration. It is lost when the leader changes.
+type LiveMove struct {
 	Source workerapi.SessionState
 	Target workerapi.SessionState
 	Waits  []reason.Reason
 }
 
-// NewSet returns an empty set. Its drivers propose changes on behalf of by.
-func NewSet(log Log, hosts Hosts, by string, l *slog.Logger) *Set {
-	return &Set{
+// newDrivers returns an empty set. Its drivers propose changes on behalf of by.
+func newDrivers(log DriverLog, hosts DriverHosts, by string, l *slog.Logger) *Drivers {
+	return &Drivers{
 		log: log, hosts: hosts, by: by, slog: l,
-		live: map[migration.ID]Live{}, inventories: map[migration.ID]*workerapi.Inventory{},
+		live: map[migration.ID]LiveMove{}, inventories: map[migration.ID]*workerapi.Inventory{},
 	}
 }
 
 // Run drives migrations until ctx is done and then waits for the drivers. ctx must end when this coordinator loses
 // leadership.
-func (s *Set) Run(ctx context.Context) {
+func (s *Drivers) Run(ctx context.Context) {
 	wait.Serve(ctx, s.log.Changed, s.underWay, func(id migration.ID, _ bool) { s.drive(ctx, id) })
 }
 
-func (s *Set) underWay() map[migration.ID]bool {
+func (s *Drivers) underWay() map[migration.ID]bool {
 	ids := map[migration.ID]bool{}
 	s.log.Read(func(st *record.State) {
 		for id, m := range st.Migrations {
@@ -64,7 +64,7 @@ func (s *Set) underWay() map[migration.ID]bool {
 	return ids
 }
 
-func (s *Set) drive(ctx context.Context, id migration.ID) {
+func (s *Drivers) drive(ctx context.Context, id migration.ID) {
 	d := &driver{
 		id: id, log: s.log, hosts: s.hosts, by: s.by, slog: s.slog, turns: &s.turns, prelude: s.Prelude,
 		inventory: s.inventory(id),
@@ -81,20 +81,20 @@ func (s *Set) drive(ctx context.Context, id migration.ID) {
 
 // Inspected stores the inventory from admission, so that the driver need not inspect the tree again. Call it before the
 // migration is recorded.
-func (s *Set) Inspected(id migration.ID, inv workerapi.Inventory) {
+func (s *Drivers) Inspected(id migration.ID, inv workerapi.Inventory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inventories[id] = &inv
 }
 
 // NotAdmitted discards the inventory stored by Inspected.
-func (s *Set) NotAdmitted(id migration.ID) {
+func (s *Drivers) NotAdmitted(id migration.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.inventories, id)
 }
 
-func (s *Set) inventory(id migration.ID) *workerapi.Inventory {
+func (s *Drivers) inventory(id migration.ID) *workerapi.Inventory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	inv := s.inventories[id]
@@ -102,7 +102,7 @@ func (s *Set) inventory(id migration.ID) *workerapi.Inventory {
 	return inv
 }
 
-func (s *Set) note(id migration.ID, st workerapi.SessionState) {
+func (s *Drivers) note(id migration.ID, st workerapi.SessionState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.live[id]
@@ -115,7 +115,7 @@ func (s *Set) note(id migration.ID, st workerapi.SessionState) {
 	s.changed.Broadcast()
 }
 
-func (s *Set) noteWaits(id migration.ID, waits []reason.Reason) {
+func (s *Drivers) noteWaits(id migration.ID, waits []reason.Reason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.live[id]
@@ -127,7 +127,7 @@ func (s *Set) noteWaits(id migration.ID, waits []reason.Reason) {
 // keepEnded is the number of ended migrations whose last progress is kept for later queries.
 const keepEnded = 100
 
-func (s *Set) end(id migration.ID) {
+func (s *Drivers) end(id migration.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = append(s.ended, id)
@@ -138,14 +138,14 @@ func (s *Set) end(id migration.ID) {
 }
 
 // Live returns the latest state of id's driver, even after it has ended, or the zero value.
-func (s *Set) Live(id migration.ID) Live {
+func (s *Drivers) Live(id migration.ID) LiveMove {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.live[id]
 }
 
-// Changed returns a channel that is closed at the next change of any driver's Live state.
-func (s *Set) Changed() <-chan struct{} {
+// Changed returns a channel that is closed at the next change of any driver's LiveMove state.
+func (s *Drivers) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed.Next()

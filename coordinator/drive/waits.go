@@ -100,8 +100,8 @@ func (v *View) probationEnds(end time.Time) Action {
 	return Action{Do: Wake, At: end, Why: why}
 }
 
-// Waits returns the reasons for waiting that the actions carry.
-func Waits(acts []Action) (all []reason.Reason) {
+// waits returns the reasons for waiting that the actions carry.
+func waits(acts []Action) (all []reason.Reason) {
 	for _, a := range acts {
 		if a.Why.Code != "" {
 			all = append(all, a.Why)

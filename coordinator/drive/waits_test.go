@@ -19,7 +19,7 @@ func coded(acts []Action) string {
 			return s.Code
 		}
 	}
-	if waits := Waits(acts); len(waits) > 0 {
+	if waits := waits(acts); len(waits) > 0 {
 		return waits[0].Code
 	}
 	return ""
@@ -78,15 +78,15 @@ func TestEveryWaitAndEveryRefusalHasItsCode(t *testing.T) {
 func busy(s *workerapi.SessionState) { s.Progress.Waits.Code = reason.WaitsForQuiet }
 
 func TestAWaitSaysUntilWhenIfThatIsKnown(t *testing.T) {
-	copies := Waits(Next(view(migration.Copying, source(workerapi.StepOpen), target(workerapi.StepOpen), targetIs(lost(time.Second)), after(10*time.Second))))
+	copies := waits(Next(view(migration.Copying, source(workerapi.StepOpen), target(workerapi.StepOpen), targetIs(lost(time.Second)), after(10*time.Second))))
 	if len(copies) != 1 || copies[0].Since != t0.Add(time.Second) || copies[0].Until != t0.Add(time.Second+silenceWhileCopying) || copies[0].Command == "" {
 		t.Errorf("for a silent host: %+v", copies)
 	}
-	proof := Waits(Next(view(migration.Committed, source(workerapi.StepFrozen), target(workerapi.StepHeld), targetIs(lost(0)))))
+	proof := waits(Next(view(migration.Committed, source(workerapi.StepFrozen), target(workerapi.StepHeld), targetIs(lost(0)))))
 	if len(proof) != 1 || proof[0].Since != t0 || !strings.Contains(proof[0].Command, "if b is gone for good: drover resolve m") {
 		t.Errorf("for a target that may run it: %+v", proof)
 	}
-	runs := Waits(Next(view(migration.Released, source(workerapi.StepFrozen), target(workerapi.StepReleased))))
+	runs := waits(Next(view(migration.Released, source(workerapi.StepFrozen), target(workerapi.StepReleased))))
 	if len(runs) != 1 || runs[0].Since != t0 || runs[0].Until != t0.Add(migration.DefaultProbation) {
 		t.Errorf("for the end of probation: %+v", runs)
 	}

@@ -19,24 +19,24 @@ import (
 	"drover/internal/model/lease"
 )
 
-// Table is one leader's state of the leases. Its times are from that leader's monotonic clock. The caller serialises
+// LeaseTable is one leader's state of the leases. Its times are from that leader's monotonic clock. The caller serialises
 // all calls, and reads the clock after it has taken its lock.
-type Table struct {
+type LeaseTable struct {
 	term    uint64
 	since   time.Time
 	granted map[string]time.Time // by workload
 	revoked map[string]uint64    // the lease's ID, by workload
 }
 
-// NewTable returns the table of a leader that has just been elected. An earlier leader may have granted any lease
+// NewLeaseTable returns the table of a leader that has just been elected. An earlier leader may have granted any lease
 // until now.
-func NewTable(term uint64, now time.Time) *Table {
-	return &Table{term: term, since: now, granted: map[string]time.Time{}, revoked: map[string]uint64{}}
+func NewLeaseTable(term uint64, now time.Time) *LeaseTable {
+	return &LeaseTable{term: term, since: now, granted: map[string]time.Time{}, revoked: map[string]uint64{}}
 }
 
 // Leads reports whether a majority of the voters was still in this leader's term. terms are their replies, including
 // the leader's own.
-func (t *Table) Leads(terms []uint64, voters int) bool {
+func (t *LeaseTable) Leads(terms []uint64, voters int) bool {
 	agree := 0
 	for _, term := range terms {
 		if term == t.term {
@@ -48,7 +48,7 @@ func (t *Table) Leads(terms []uint64, voters int) bool {
 
 // Answer grants, releases or denies a host's claim. The caller must verify its leadership after the claim arrived, and
 // read w after that.
-func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.Time) lease.Answer {
+func (t *LeaseTable) Answer(w record.Workload, host string, c lease.Claim, now time.Time) lease.Answer {
 	switch {
 	case w.Owner != host || w.Epoch != c.Epoch || w.Life == record.Lost:
 		return lease.Answer{}
@@ -62,7 +62,7 @@ func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.T
 }
 
 // Fallback returns whom the host of a granted lease asks while no leader answers, or nil. hosts are the record's.
-func (t *Table) Fallback(l lease.Lease, hosts map[string]record.Host) *lease.Fallback {
+func (t *LeaseTable) Fallback(l lease.Lease, hosts map[string]record.Host) *lease.Fallback {
 	if len(l.Guarantors.Current()) == 0 {
 		return nil
 	}
@@ -75,15 +75,15 @@ func (t *Table) Fallback(l lease.Lease, hosts map[string]record.Host) *lease.Fal
 
 // Appointment returns the change that gives a lease the wanted guarantors, or nil. A confirmed lease gets them only when
 // its host claims the present ID, so that the host knows of no others than the present and the former ones.
-func (t *Table) Appointment(w record.Workload, c lease.Claim, wanted []string) record.Change {
+func (t *LeaseTable) Appointment(w record.Workload, c lease.Claim, wanted []string) record.Change {
 	if l := w.Lease; !slices.Equal(wanted, l.Guarantors.Current()) && (!l.Confirmed || c.Holds == l.ID) {
 		return record.LeaseReissue{Name: w.Name, ID: l.ID, Guarantors: &lease.Guarantors{Hosts: wanted}}
 	}
 	return nil
 }
 
-// Confirmation returns the change to record for a granted claim, or nil.
-func Confirmation(w record.Workload, c lease.Claim, watchdog time.Duration) record.Change {
+// LeaseConfirmation returns the change to record for a granted claim, or nil.
+func LeaseConfirmation(w record.Workload, c lease.Claim, watchdog time.Duration) record.Change {
 	if l := w.Lease; c.Holds == l.ID && (!l.Confirmed || l.Watchdog != watchdog || l.Guarantors.Changing()) {
 		return record.LeaseConfirm{Name: w.Name, ID: l.ID, Watchdog: watchdog}
 	}
@@ -91,7 +91,7 @@ func Confirmation(w record.Workload, c lease.Claim, watchdog time.Duration) reco
 }
 
 // Granted returns the latest time at which a workload's lease may have been granted.
-func (t *Table) Granted(name string) time.Time {
+func (t *LeaseTable) Granted(name string) time.Time {
 	if at, ok := t.granted[name]; ok {
 		return at
 	}
@@ -100,7 +100,7 @@ func (t *Table) Granted(name string) time.Time {
 
 // Due returns the time by which a workload's tree has certainly stopped, unless its lease is renewed. ok is false if it
 // has no confirmed lease.
-func (t *Table) Due(w record.Workload) (at time.Time, ok bool) {
+func (t *LeaseTable) Due(w record.Workload) (at time.Time, ok bool) {
 	if w.Lease == nil || !w.Lease.Confirmed {
 		return at, false
 	}
@@ -109,7 +109,7 @@ func (t *Table) Due(w record.Workload) (at time.Time, ok bool) {
 
 // Revoke returns the proof that a workload's lease has expired, or nil if it has not. A revoked lease is never granted
 // again.
-func (t *Table) Revoke(w record.Workload, now time.Time) *record.Expiry {
+func (t *LeaseTable) Revoke(w record.Workload, now time.Time) *record.Expiry {
 	if due, ok := t.Due(w); !ok || now.Before(due) {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (t *Table) Revoke(w record.Workload, now time.Time) *record.Expiry {
 }
 
 // Revoked says whether a workload's present lease was revoked.
-func (t *Table) Revoked(w record.Workload) bool {
+func (t *LeaseTable) Revoked(w record.Workload) bool {
 	return w.Lease != nil && t.revoked[w.Name] == w.Lease.ID
 }
 
@@ -126,5 +126,5 @@ func (t *Table) Revoked(w record.Workload) bool {
 // booted, and will start it on newer files than any restore point has. It gets as long as a lease lasts, also
 // if the clock has been set back since.
 func AwaitsBoot(w record.Workload, now time.Time) bool {
-	return w.Life == record.Lost && w.End.Restarts() && !w.Protection.HoldOutput && now.Sub(w.Since).Abs() < max(w.Protection.Lease, 2*life.Late)
+	return w.Life == record.Lost && w.End.Restarts() && !w.Protection.HoldOutput && now.Sub(w.Since).Abs() < max(w.Protection.Lease, 2*life.ReportDelay)
 }

@@ -11,8 +11,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Late is how long after a change of the record a host's report may still predate that change.
-const Late = 3 * time.Second
+// ReportDelay is how long after a change of the record a host's report may still predate that change.
+const ReportDelay = 3 * time.Second
 
 // News returns the change to the record that the owner's report calls for, or nil.
 func News(w record.Workload, st workload.Status, now time.Time) record.Change {
@@ -24,7 +24,7 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	}
 	switch st.State {
 	case workload.Exited, workload.Lost:
-		late := st.End.Same(w.Last) && now.Sub(w.Since).Abs() <= Late // it may name the end before the tree that runs
+		late := st.End.Same(w.Last) && now.Sub(w.Since).Abs() <= ReportDelay // it may name the end before the tree that runs
 		if !w.Ended() && !late || w.Ended() && knowsMore(st.End, w.End) {
 			return Ended(w, st)
 		}
@@ -33,8 +33,8 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 		switch {
 		case w.Life != record.Starting && follows(w, st):
 			return record.WorkloadRestarted{Name: w.Name, Epoch: w.Epoch, Last: *st.Last}
-		case w.Life == record.Starting || w.Life != record.Started && now.Sub(w.Since) > Late:
-			return started(w, st)
+		case w.Life == record.Starting || w.Life != record.Started && now.Sub(w.Since) > ReportDelay:
+			return startedChange(w, st)
 		}
 	}
 	return nil
@@ -73,7 +73,7 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 	ended := st.State == workload.Exited || st.State == workload.Lost
 	living := w.Life == record.Started && !st.End.Same(w.Last)
 	awaited := w.Life == record.Exited && w.End.Restarts() && st.End != nil && !st.End.Same(w.End)
-	if ended && st.Epoch < w.Epoch && (living || awaited) && now.Sub(w.Since) > Late {
+	if ended && st.Epoch < w.Epoch && (living || awaited) && now.Sub(w.Since) > ReportDelay {
 		if st.End != nil { // the report may be later still, so the end is no proof without its host
 			end := *st.End
 			end.Armed, st.End = true, &end
@@ -123,7 +123,7 @@ func Settled(w record.Workload, st workload.Status) record.Change {
 		if st.State == workload.Exited || st.State == workload.Lost {
 			return Ended(w, st)
 		}
-		return started(w, st)
+		return startedChange(w, st)
 	}
 	switch {
 	case w.Before == nil: // it was given to its owner in a record of the first release, which does not know from whom
@@ -134,8 +134,8 @@ func Settled(w record.Workload, st workload.Status) record.Change {
 	return record.WorkloadReturn{Name: w.Name, Epoch: w.Epoch}
 }
 
-// started says that w's tree lives. What it was made from is known only then, if that was a checkpoint.
-func started(w record.Workload, st workload.Status) record.Change {
+// startedChange says that w's tree lives. What it was made from is known only then, if that was a checkpoint.
+func startedChange(w record.Workload, st workload.Status) record.Change {
 	change := record.WorkloadStarted{Name: w.Name, Epoch: w.Epoch}
 	if w.Life == record.Starting && st.Spec.Name == w.Name {
 		change.Spec = &st.Spec

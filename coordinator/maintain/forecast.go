@@ -12,8 +12,8 @@ import (
 // hostGuess is about what an upgrade and a reboot take.
 const hostGuess = 5 * time.Minute
 
-// Drains returns the drains of a result of Forecast, in their order.
-func Drains(m api.Maintenance) (all []api.PlanSpec) {
+// drains returns the drains of a result of Forecast, in their order.
+func drains(m api.Maintenance) (all []api.PlanSpec) {
 	waves := map[int][]string{}
 	for _, h := range m.Hosts {
 		waves[h.Wave] = append(waves[h.Wave], h.Name)
@@ -28,16 +28,16 @@ func drainOf(spec api.MaintenanceSpec, hosts []string) api.PlanSpec {
 	return plan.Drain(api.DrainRequest{Host: hosts[0], Also: hosts[1:], MaxParallel: spec.MaxParallel, Options: spec.Options, Split: spec.Split})
 }
 
-// Predict forecasts a whole maintenance from the number of its waves and from dry runs of the first ones. past are the
+// predict forecasts a whole maintenance from the number of its waves and from dry runs of the first ones. past are the
 // earlier maintenances.
-func Predict(spec api.MaintenanceSpec, waves int, first []plan.Wave, past []api.Maintenance, now time.Time) *api.MaintenanceForecast {
+func predict(spec api.MaintenanceSpec, waves int, first []plan.Wave, past []api.Maintenance, now time.Time) *api.MaintenanceForecast {
 	f := &api.MaintenanceForecast{Moves: []api.MaintenanceMove{}, Waves: len(first), Ends: now}
 	f.HostTakes, f.HostMeasured = hostTime(spec, past)
 	var drains time.Duration
 	for _, wave := range first {
 		f.Moves, drains = append(f.Moves, wave.Moves...), drains+wave.Takes
 	}
-	open, noWindow := window.Parse(spec.Window)
+	open, noWindow := window.ParseWindow(spec.Window)
 	for n := range waves {
 		takes := f.HostTakes + drains/time.Duration(max(1, len(first)))
 		if n < len(first) {

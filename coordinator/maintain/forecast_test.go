@@ -17,7 +17,7 @@ func TestAForecastEndsWhenTheWindowsHaveHadRoomForAllWaves(t *testing.T) {
 		"Sat 02:00-06:00 UTC": "Sat 2 04:00",
 		"Sat 02:00-03:30 UTC": "Sat 9 02:40",
 	} {
-		f := Predict(api.MaintenanceSpec{Command: "patch", Window: window}, 3, first, past, friday)
+		f := predict(api.MaintenanceSpec{Command: "patch", Window: window}, 3, first, past, friday)
 		if got := f.Ends.UTC().Format("Mon 2 15:04"); got != want || f.Takes != 2*time.Hour || !f.HostMeasured {
 			t.Errorf("with the window %q it ends %s, not %s: %+v", window, got, want, f)
 		}

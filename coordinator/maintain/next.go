@@ -13,12 +13,12 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Facts is the input of Next besides the maintenance.
+// Facts is the input of next besides the maintenance.
 type Facts struct {
 	Now     time.Time
 	Hosts   map[string]Host // all of the cluster
 	Plan    api.Plan        // the maintenance's latest plan; zero if none
-	Midway  bool            // see plan.Midway; only needed with a window
+	Midway  bool            // see plan.midway; only needed with a window
 	Quorum  Quorum
 	Owners  map[string]string // of the living workloads that are to return
 	Answers map[string]Answer // by host
@@ -45,7 +45,7 @@ type Answer struct {
 	Error string
 }
 
-// Decision is the output of Next.
+// Decision is the output of next.
 type Decision struct {
 	Step       *record.MaintenanceStep // nil if the record stays as it is
 	Begin      *api.PlanSpec           // to be recorded with Step
@@ -69,8 +69,8 @@ func newDecider(m api.Maintenance, f Facts) *decider {
 	return &decider{Facts: f, m: m, Decision: Decision{Orders: map[string]workerapi.CommandOrder{}}}
 }
 
-// Next decides the next step of an unfinished maintenance.
-func Next(m api.Maintenance, f Facts) Decision {
+// next decides the next step of an unfinished maintenance.
+func next(m api.Maintenance, f Facts) Decision {
 	d := newDecider(m, f)
 	d.readWindow()
 	for i, h := range m.Hosts {
@@ -103,7 +103,7 @@ func (d *decider) readWindow() {
 	if d.m.Spec.Window == "" {
 		return
 	}
-	w, err := window.Parse(d.m.Spec.Window)
+	w, err := window.ParseWindow(d.m.Spec.Window)
 	if err != nil { // this leader does not know the zone
 		d.closed, d.closing = true, true
 		d.wait(reason.New(reason.WaitsToStart, "%v", err))

@@ -98,7 +98,7 @@ func (w *model) turn() {
 	if !w.m().Ended.IsZero() {
 		return
 	}
-	d := Next(w.m(), w.facts())
+	d := next(w.m(), w.facts())
 	w.waits, w.answers = d.Waits, map[string]Answer{}
 	if p := w.s.Plans[w.m().Plan]; d.CancelPlan {
 		w.must(record.PlanState{Name: p.Spec.Name, From: p.State, To: api.PlanCancelled})
@@ -323,7 +323,7 @@ func TestAWindowsEndDoesNotCancelADrainMidway(t *testing.T) {
 	f.Now = f.Now.Add(time.Hour)
 	for _, midway := range []bool{true, false} {
 		f.Midway = midway
-		if d := Next(w.m(), f); d.CancelPlan == midway {
+		if d := next(w.m(), f); d.CancelPlan == midway {
 			t.Errorf("midway is %v, and it decides %+v", midway, d)
 		}
 	}
@@ -390,7 +390,7 @@ func TestAWaveTakesNoMoreMembersDownThanTheirGroupAllows(t *testing.T) {
 		}
 	}
 	f.Staying.Elsewhere = map[string]int{"db": 2}
-	if d := Next(w.m(), f); d.Step != nil || d.Waits[0].Code != reason.WaitsForGroup {
+	if d := next(w.m(), f); d.Step != nil || d.Waits[0].Code != reason.WaitsForGroup {
 		t.Errorf("while another maintenance has two down: %+v", d)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"drover/internal/model/reason"
 )
 
-// Restarts is the input of Finish besides that of Next.
+// Restarts is the input of finish besides that of next.
 type Restarts struct {
-	// Found is what the hosts that are done have said. It is needed only if ToLook is true.
+	// Found is what the hosts that are done have said. It is needed only if toLook is true.
 	Found api.Staleness
 	// Hindrance returns why a workload must not be restarted now. It has no code if it may.
 	Hindrance func(workload string) reason.Reason
@@ -18,14 +18,14 @@ type Restarts struct {
 	Outcome *api.StaleWorkload
 }
 
-// ToLook reports whether a maintenance that is done with its hosts has yet to look for stale workloads.
-func ToLook(m api.Maintenance) bool { return m.Stale == nil && !record.PlanEnded(m.State) }
+// toLook reports whether a maintenance that is done with its hosts has yet to look for stale workloads.
+func toLook(m api.Maintenance) bool { return m.Stale == nil && !record.PlanEnded(m.State) }
 
-// Finish takes the place of a decision of Next that ends a maintenance. It first records the stale workloads, and has them
+// finish takes the place of a decision of next that ends a maintenance. It first records the stale workloads, and has them
 // restarted one at a time if the spec says so. restart is the one whose restart the record has begun, or nil.
-func Finish(m api.Maintenance, f Facts, r Restarts, ending Decision) (_ Decision, restart *api.StaleWorkload) {
+func finish(m api.Maintenance, f Facts, r Restarts, ending Decision) (_ Decision, restart *api.StaleWorkload) {
 	d := newDecider(m, f)
-	if ToLook(m) {
+	if toLook(m) {
 		found := api.Staleness{Workloads: slices.Clone(r.Found.Workloads), Unknown: r.Found.Unknown}
 		if !m.Spec.RestartStale || len(found.Workloads) == 0 {
 			ending.Step.Stale = &found

@@ -29,7 +29,7 @@ func TestARestartBeginsOnlyWhileTheMaintenanceMayWork(t *testing.T) {
 			Stale: &api.Staleness{Workloads: []api.StaleWorkload{{Name: "db", Step: c.step}}},
 		}
 		free := Restarts{Hindrance: func(string) reason.Reason { return reason.Reason{} }}
-		d, restart := Finish(m, Facts{Now: noon}, free, Decision{Step: &record.MaintenanceStep{Ended: true}})
+		d, restart := finish(m, Facts{Now: noon}, free, Decision{Step: &record.MaintenanceStep{Ended: true}})
 		var waits, does string
 		for _, why := range d.Waits {
 			waits += why.Code

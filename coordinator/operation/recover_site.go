@@ -32,7 +32,7 @@ func recoverSite(ctx context.Context, j *job) error {
 		_, isOwnWork[m.Name] = j.recoveredBefore(m)
 	}
 	works := 0
-	site.Recover(ctx, *j.req.Site, siteSteps{j.calls, j}, func(r api.SiteResult) {
+	site.RecoverSite(ctx, *j.req.Site, siteSteps{j.calls, j}, func(r api.SiteResult) {
 		r.Already = r.Already && !isOwnWork[r.Workload]
 		if r.State == api.SiteWorks {
 			works++
@@ -54,7 +54,7 @@ func recoverSite(ctx context.Context, j *job) error {
 
 // siteSteps makes the calls of a site's recovery that need its submitter's role into steps of the operation.
 type siteSteps struct {
-	site.Cluster
+	site.SiteCluster
 	job *job
 }
 
@@ -68,7 +68,7 @@ func (s siteSteps) Recover(ctx context.Context, name string, o api.RecoverOption
 
 func (s siteSteps) Probe(ctx context.Context, name string, p api.Probing) (report workerapi.ProbeReport, err error) {
 	err = s.job.step(ctx, func() (err error) {
-		report, err = s.Cluster.Probe(ctx, name, p)
+		report, err = s.SiteCluster.Probe(ctx, name, p)
 		return err
 	})
 	return report, err

@@ -16,7 +16,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Source is the input of New: the record, and functions that add the leader's unreplicated state to its entries.
+// Source is the input of newFleet: the record, and functions that add the leader's unreplicated state to its entries.
 type Source struct {
 	Now          time.Time
 	Record       *record.State
@@ -51,8 +51,8 @@ type Fleet struct {
 	warnings     map[string][]api.Warning // by workload
 }
 
-// New takes a snapshot of the fleet.
-func New(s Source) *Fleet {
+// newFleet takes a snapshot of the fleet.
+func newFleet(s Source) *Fleet {
 	f := &Fleet{Time: s.Now, audit: s.Record.Audit, silences: s.Silences, totals: api.Totals{
 		Hosts: map[string]int{}, Workloads: map[workload.State]int{}, Moves: map[migration.Phase]int{},
 		Plans: map[api.PlanState]int{},
@@ -66,8 +66,8 @@ func New(s Source) *Fleet {
 	for _, g := range s.Groups {
 		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
 	}
-	f.Problems = append(f.Problems, SetsApart(s.Record)...)
-	f.Problems = append(f.Problems, AddressesDown(s.Record)...)
+	f.Problems = append(f.Problems, setsApart(s.Record)...)
+	f.Problems = append(f.Problems, addressesDown(s.Record)...)
 	f.Problems = append(f.Problems, sets.PartlyProtected(s.Record)...)
 	slices.SortStableFunc(f.Problems, func(a, b api.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	joinFaults(s.Record, f.Problems, func(i int) string { return sharerOf(s.Record, f.Problems[i]) })
@@ -260,7 +260,7 @@ func sortWorstFirst[T any](rows []T, now time.Time, reasons func(*T) []reason.Re
 
 // Health returns all problems of the coordinators and the fleet.
 func (f *Fleet) Health(cluster api.ClusterStatus, mutes map[string]record.Mute) api.Health {
-	h := Health(append(ClusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
+	h := Summarize(append(clusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
 	h.Offsite, h.SetAside = f.offsite, f.setAside
 	h.Partial = f.Partial
 	return h

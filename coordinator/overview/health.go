@@ -9,8 +9,8 @@ import (
 	"drover/coordinator/record"
 )
 
-// Health groups problems into checks. A mute applies until it expires, or until a problem with its code is new or worse.
-func Health(all []api.Problem, mutes map[string]record.Mute, now time.Time) api.Health {
+// Summarize groups problems into checks. A mute applies until it expires, or until a problem with its code is new or worse.
+func Summarize(all []api.Problem, mutes map[string]record.Mute, now time.Time) api.Health {
 	byCode := map[string][]api.Problem{}
 	for _, p := range all {
 		byCode[p.Code] = append(byCode[p.Code], p)

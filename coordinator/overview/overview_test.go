@@ -78,14 +78,14 @@ func TestABrokenHoldIsAnErrorForADay(t *testing.T) {
 				Reasons: []reason.Reason{{Code: reason.HoldBroken}},
 			}
 		}
-		if got := New(s).Health(api.ClusterStatus{}, nil).Status; got != want {
+		if got := newFleet(s).Health(api.ClusterStatus{}, nil).Status; got != want {
 			t.Errorf("after %s health is %s", age, got)
 		}
 	}
 }
 
 func TestAQueryChoosesRowsWithTheWorstFirst(t *testing.T) {
-	f := New(source(map[string]string{"w1": reason.WorkloadExited, "w2": reason.PointsLate, "w4": reason.WorkloadLost}))
+	f := newFleet(source(map[string]string{"w1": reason.WorkloadExited, "w2": reason.PointsLate, "w4": reason.WorkloadLost}))
 	for q, want := range map[api.OverviewQuery]string{
 		{}:                   "5 w4 w2 w1 w0 w3",
 		{Rows: api.AllRows}:  "5 w4 w2 w1 w0 w3",
@@ -113,7 +113,7 @@ func TestAHostThatAMaintenanceRebootsIsNoProblem(t *testing.T) {
 		s.Record.Maintenances = []api.Maintenance{
 			{Spec: api.MaintenanceSpec{Name: "m"}, Hosts: []api.MaintainedHost{{Name: "beta", Step: step}}},
 		}
-		if got := New(s).Problems; len(got) != want {
+		if got := newFleet(s).Problems; len(got) != want {
 			t.Errorf("%s: %+v", step, got)
 		}
 	}
@@ -137,7 +137,7 @@ func TestAFailedDrainIsAProblemUntilSomebodyDealsWithIt(t *testing.T) {
 			Items: []api.PlanResult{item("w0", "skipped", reason.Reason{Code: reason.NoHostFits})},
 		}
 		deal(&s)
-		if got := New(s).Problems; (len(got) == 1) != (what == "nothing") {
+		if got := newFleet(s).Problems; (len(got) == 1) != (what == "nothing") {
 			t.Errorf("after %s: %+v", what, got)
 		}
 	}
@@ -150,7 +150,7 @@ func TestADrainThatWasRefusedIsAProblemWithoutACordon(t *testing.T) {
 		Spec: api.PlanSpec{Name: "p", Drain: "alpha"}, State: api.PlanFailed, Ended: noon.Add(-time.Minute),
 		Items: []api.PlanResult{item("w0", "skipped", reason.Reason{Code: reason.ServicesUnmanaged})},
 	}
-	if got := New(s).Problems; len(got) != 1 {
+	if got := newFleet(s).Problems; len(got) != 1 {
 		t.Errorf("the problems are %+v", got)
 	}
 }
@@ -166,11 +166,11 @@ func TestAPlanEndsAtThePaceOfItsMovesWithoutItsPauses(t *testing.T) {
 	p := api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanRunning}
 	p.Items = []api.PlanResult{item("w3", "waiting"), item("w4", "waiting")}
 	s.Record.Plans["p"] = p
-	if left := New(s).plans[0].Ends.Sub(noon); left != 80*time.Second {
+	if left := newFleet(s).plans[0].Ends.Sub(noon); left != 80*time.Second {
 		t.Errorf("three moves took two minutes, and two more take %s", left)
 	}
 	p.Items[0] = item("w3", "waiting", reason.Reason{Code: reason.NoHostFits})
-	if ends := New(s).plans[0].Ends; !ends.IsZero() {
+	if ends := newFleet(s).plans[0].Ends; !ends.IsZero() {
 		t.Errorf("a plan that is stuck ends at %s", ends)
 	}
 }
@@ -203,7 +203,7 @@ func TestAPlanThatWaitsForSomethingElseThanItsMovesHasNoEnd(t *testing.T) {
 			}
 		}
 		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanRunning, Items: c.items, Reasons: c.waits}
-		if ends := New(s).plans[0].Ends; !ends.IsZero() {
+		if ends := newFleet(s).plans[0].Ends; !ends.IsZero() {
 			t.Errorf("a plan that waits for %s ends at %s", what, ends)
 		}
 	}
@@ -225,7 +225,7 @@ func TestTimeLeftCountsDownOrIsNotGiven(t *testing.T) {
 		}
 		s.Record.Migrations["w1"] = record.Migration{Workload: "w1", Plan: "p", Phase: migration.Copying, Transitions: []api.Transition{{Time: noon}}}
 		s.Record.Plans["p"], s.Now = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanRunning}, noon.Add(c.runs)
-		if left := max(0, New(s).plans[0].Ends.Sub(s.Now)); left != c.left {
+		if left := max(0, newFleet(s).plans[0].Ends.Sub(s.Now)); left != c.left {
 			t.Errorf("%+v: %s left", c, left)
 		}
 	}

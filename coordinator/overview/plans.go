@@ -33,7 +33,7 @@ func (f *Fleet) addPlans(s Source) {
 		row := MaintenanceRow(m, s.Now)
 		f.plans = append(f.plans, row)
 		if m.Ended.IsZero() || m.State == api.PlanFailed && s.Now.Sub(m.Ended) < failureLasts {
-			f.Problems = append(f.Problems, problems(api.KindMaintenance, row.Name, MaintenanceReasons(m), s.Now)...)
+			f.Problems = append(f.Problems, problems(api.KindMaintenance, row.Name, maintenanceReasons(m), s.Now)...)
 		}
 	}
 	slices.SortFunc(f.plans, func(a, b api.PlanRow) int {
@@ -74,9 +74,9 @@ func itemReason(item *api.PlanResult) reason.Reason {
 	return why
 }
 
-// Outstanding reports whether a plan has yet to move an item, or recently failed to and the failure is unresolved.
+// outstanding reports whether a plan has yet to move an item, or recently failed to and the failure is unresolved.
 // Unresolved means that the workload has neither moved nor ended since, and its drained host is still cordoned.
-func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Time) bool {
+func outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Time) bool {
 	w, ok := s.Workloads[item.Workload]
 	switch {
 	case !ok || w.Ended() || p.Spec.Drill != nil || p.State == api.PlanDone || p.State == api.PlanCancelled:
@@ -99,7 +99,7 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 	for i := range p.Items {
 		item := &p.Items[i]
 		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK && item.Reasons[0].Code != reason.StaysWithOthers &&
-			!ofHost(item.Reasons[0]) && Outstanding(s.Record, &p, item, s.Now) {
+			!ofHost(item.Reasons[0]) && outstanding(s.Record, &p, item, s.Now) {
 			why := withRetry(itemReason(item), s.Record, &p, item)
 			all = append(all, api.Problem{Subject: api.Subject{Kind: api.KindPlan, Name: p.Spec.Name}, Severity: api.HealthWarning, Reason: why})
 			about = append(about, item.Workload)
@@ -239,8 +239,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// MaintenanceReasons returns why hosts of a maintenance have failed, and what it waits for.
-func MaintenanceReasons(m api.Maintenance) (all []reason.Reason) {
+// maintenanceReasons returns why hosts of a maintenance have failed, and what it waits for.
+func maintenanceReasons(m api.Maintenance) (all []reason.Reason) {
 	for _, h := range m.Hosts {
 		if h.Step == api.StepFailed {
 			all = append(all, h.Why)
@@ -253,7 +253,7 @@ func MaintenanceReasons(m api.Maintenance) (all []reason.Reason) {
 func MaintenanceRow(m api.Maintenance, now time.Time) api.PlanRow {
 	row := api.PlanRow{
 		Name: m.Spec.Name, Kind: api.KindMaintenance, State: m.State, By: m.By, Created: m.Created, Started: m.Created,
-		Ended: m.Ended, Items: len(m.Hosts), Reasons: MaintenanceReasons(m),
+		Ended: m.Ended, Items: len(m.Hosts), Reasons: maintenanceReasons(m),
 		NextRun: reason.Find(m.Reasons, reason.WaitsToStart).Until,
 	}
 	var last time.Time

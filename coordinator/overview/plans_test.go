@@ -15,7 +15,7 @@ func TestTheAdviceForAFailedPlanEndsItsProblem(t *testing.T) {
 		failed := item("w0", "failed", reason.Reason{Code: reason.DoctorRefuses, Command: "look"})
 		failed.To = to
 		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanFailed, Ended: noon, Items: []api.PlanResult{failed}}
-		if got := New(s).Problems; len(got) != 1 || got[0].Command != "look; to try again: drover migrate w0 --to "+want {
+		if got := newFleet(s).Problems; len(got) != 1 || got[0].Command != "look; to try again: drover migrate w0 --to "+want {
 			t.Errorf("to %s: %+v", to, got)
 		}
 	}
@@ -29,7 +29,7 @@ func TestAFailedPlanAdvisesNoMoveToWhereAServiceIs(t *testing.T) {
 		failed.From, failed.To = "beta", "alpha"
 		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p", OnFailure: onFailure}, State: api.PlanFailed, Ended: noon, Items: []api.PlanResult{failed}}
 		got := ""
-		for _, p := range New(s).Problems {
+		for _, p := range newFleet(s).Problems {
 			got += p.Command
 		}
 		if got != want {

@@ -96,8 +96,8 @@ var servesSet = regexp.MustCompile(`\bdrover (abort|doctor|drill|explain|list po
 // forMemberOnly returns advice without the commands that serve a whole set.
 func forMemberOnly(advice string) string { return servesSet.ReplaceAllString(advice, "") }
 
-// JoinCauses returns the causes of an explanation, with each fault of a set once.
-func JoinCauses(s *record.State, causes []api.Cause) (joined []api.Cause) {
+// joinCauses returns the causes of an explanation, with each fault of a set once.
+func joinCauses(s *record.State, causes []api.Cause) (joined []api.Cause) {
 	all := make([]api.Problem, len(causes))
 	for i, c := range causes {
 		all[i] = api.Problem{Subject: c.Subject, Reason: c.Reason}

@@ -84,7 +84,7 @@ func TestAFaultOfASetIsListedOnceAndAMembersOwnStays(t *testing.T) {
 			[]string{"workload/php: it has crashed → ", "workload/web: it has crashed → "},
 		},
 	} {
-		if diff := cmp.Diff(c.want, faultLines(New(withSite(c.why)).Health(api.ClusterStatus{}, nil))); diff != "" {
+		if diff := cmp.Diff(c.want, faultLines(newFleet(withSite(c.why)).Health(api.ClusterStatus{}, nil))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -94,7 +94,7 @@ func TestFaultsOfACommonProtectionAreListedOnce(t *testing.T) {
 	for _, code := range []string{
 		reason.PointsApart, reason.PointsIncomplete, reason.OffsiteFailing, reason.DrillFailed, reason.LeaseAtRisk, reason.LeaseRefused, reason.FailoverBlocked,
 	} {
-		h := New(withSite(func(name string) reason.Reason { return reason.New(code, "%s has it", name) })).Health(api.ClusterStatus{}, nil)
+		h := newFleet(withSite(func(name string) reason.Reason { return reason.New(code, "%s has it", name) })).Health(api.ClusterStatus{}, nil)
 		if lines := faultLines(h); len(lines) != 2 { // the set's, and mail's
 			t.Errorf("%s: health lists %q", code, lines)
 		}
@@ -102,7 +102,7 @@ func TestFaultsOfACommonProtectionAreListedOnce(t *testing.T) {
 }
 
 func TestEachMemberKeepsItsProblemForProgramsAndMutes(t *testing.T) {
-	f := New(withSite(func(name string) reason.Reason { return late(name, "php is busy") }))
+	f := newFleet(withSite(func(name string) reason.Reason { return late(name, "php is busy") }))
 	check := f.Health(api.ClusterStatus{}, nil).Checks[0]
 	if check.Count != 4 || len(check.Problems) != 4 || check.FaultCount() != 2 || len(Extent(f.Problems, reason.PointsLate)) != 4 {
 		t.Errorf("the check is %+v", check)
@@ -124,10 +124,10 @@ func TestAPlanThatCannotMoveASetIsOneProblemAndOneCause(t *testing.T) {
 		causes = append(causes, api.Cause{Subject: api.Subject{Kind: api.KindWorkload, Name: name}, Reason: why})
 	}
 	s.Record.Plans["p"] = plan
-	if lines := faultLines(New(s).Health(api.ClusterStatus{}, nil)); len(lines) != 1 || strings.Contains(lines[0], "likewise") {
+	if lines := faultLines(newFleet(s).Health(api.ClusterStatus{}, nil)); len(lines) != 1 || strings.Contains(lines[0], "likewise") {
 		t.Errorf("health lists %q", lines)
 	}
-	if joined := JoinCauses(s.Record, causes); len(joined) != 1 || !strings.Contains(joined[0].Text, "php, web") {
+	if joined := joinCauses(s.Record, causes); len(joined) != 1 || !strings.Contains(joined[0].Text, "php, web") {
 		t.Errorf("the causes are %+v", joined)
 	}
 }

@@ -41,7 +41,7 @@ func TestASetAndItsMoveAreOneRowEach(t *testing.T) {
 		"mixed 1":   {State: workload.Exited},
 		"running 1": {State: workload.Exited, Project: &workload.Project{Done: true}},
 	} {
-		f := New(withShop(second))
+		f := newFleet(withShop(second))
 		for _, match := range []string{"shop", "w1", "w2"} {
 			o := f.Overview(api.ClusterStatus{}, nil, api.OverviewQuery{Sets: true, Match: match})
 			if len(o.Workloads) != 1 || len(o.Moves) != 1 || fmt.Sprint(o.Moves[0].Members) != "[w1 w2]" ||
@@ -57,13 +57,13 @@ func TestASetAndItsMoveAreOneRowEach(t *testing.T) {
 
 func TestTheWarningsOfAMoveLastWhileTheWorkloadIsOnThatHost(t *testing.T) {
 	s, q := withShop(workload.Status{}), api.OverviewQuery{About: api.Subject{Kind: api.KindSet, Name: "shop"}}
-	if d := New(s).Overview(api.ClusterStatus{}, nil, q).Details; len(d.Members) != 2 || len(d.Problems) != 1 || len(d.Warnings) != 1 || d.Warnings[0].Workload != "w2" {
+	if d := newFleet(s).Overview(api.ClusterStatus{}, nil, q).Details; len(d.Members) != 2 || len(d.Problems) != 1 || len(d.Warnings) != 1 || d.Warnings[0].Workload != "w2" {
 		t.Errorf("%+v", d)
 	}
 	w := s.Record.Workloads["w2"]
 	w.Owner = "beta"
 	s.Record.Workloads["w2"] = w
-	if d := New(s).Overview(api.ClusterStatus{}, nil, q).Details; len(d.Warnings) != 0 {
+	if d := newFleet(s).Overview(api.ClusterStatus{}, nil, q).Details; len(d.Warnings) != 0 {
 		t.Errorf("after a recovery: %+v", d)
 	}
 }

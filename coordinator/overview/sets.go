@@ -10,9 +10,9 @@ import (
 	"drover/internal/model/reason"
 )
 
-// SetsApart returns a problem for each set whose living members are on several hosts, and none of which is moving. Its
+// setsApart returns a problem for each set whose living members are on several hosts, and none of which is moving. Its
 // advice moves a part to the host that has the most of them, unless that is cordoned.
-func SetsApart(s *record.State) (all []api.Problem) {
+func setsApart(s *record.State) (all []api.Problem) {
 	sets, moving := map[string]map[string][]string{}, map[string]bool{} // the members, by set and host
 	for _, w := range s.Workloads {
 		if set := w.Labels[api.SetLabel]; set != "" && !w.Ended() {
@@ -42,9 +42,9 @@ func SetsApart(s *record.State) (all []api.Problem) {
 	return all
 }
 
-// AddressesDown returns a problem for each workload that has a host's address and is down, while other members of its set
+// addressesDown returns a problem for each workload that has a host's address and is down, while other members of its set
 // depend on that address. Nothing puts it back after a stop by drover, a boot or a recovery.
-func AddressesDown(s *record.State) (all []api.Problem) {
+func addressesDown(s *record.State) (all []api.Problem) {
 	for _, w := range s.Workloads {
 		if !w.HasHostAddress() || w.Active() || w.Migration != "" {
 			continue

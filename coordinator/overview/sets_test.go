@@ -29,7 +29,7 @@ func TestASetOnTwoHostsIsAProblem(t *testing.T) {
 			w.Name, w.Labels = name, labels.Set{api.SetLabel: "site"}
 			s.Record.Workloads[name] = w
 		}
-		got := New(s).Problems
+		got := newFleet(s).Problems
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || got[0].Code != reason.SetApart || !strings.HasPrefix(got[0].Command, c.want)) {
 			t.Errorf("%s: %+v", name, got)
 		}
@@ -52,7 +52,7 @@ func TestAHostsAddressWhoseServiceIsDownIsAProblemWhileOthersRun(t *testing.T) {
 		c.web.Spec = workload.Spec{Kind: workload.Adopt, Address: "10.0.0.5/24"}
 		c.mail.Name, c.mail.Labels = "mail", labels.Set{api.SetLabel: "site"}
 		s.Record.Workloads["web"], s.Record.Workloads["mail"] = c.web, c.mail
-		if got := New(s).Problems; (len(got) == 1 && got[0].Code == reason.AddressDown) != c.isProblem || len(got) > 1 {
+		if got := newFleet(s).Problems; (len(got) == 1 && got[0].Code == reason.AddressDown) != c.isProblem || len(got) > 1 {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -98,8 +98,8 @@ func hostProblems(h api.HostRow, mayBeDown bool, now time.Time) (all []api.Probl
 	return all
 }
 
-// ClusterProblems returns the problems of the coordinators, of each and of all together.
-func ClusterProblems(s api.ClusterStatus, now time.Time) (all []api.Problem) {
+// clusterProblems returns the problems of the coordinators, of each and of all together.
+func clusterProblems(s api.ClusterStatus, now time.Time) (all []api.Problem) {
 	for _, c := range s.Coordinators {
 		all = append(all, problems(api.KindCoordinator, c.Name, c.Reasons, now)...)
 	}

@@ -41,15 +41,15 @@ func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
 	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
 
-// NameAmong names a new drain. The same hosts can have one drain of each timing: now, once at a later time, and by
+// nameAmong names a new drain. The same hosts can have one drain of each timing: now, once at a later time, and by
 // cron. The first is called drain-HOST, and the others drain-now-HOST, drain-once-HOST and drain-cron-HOST. If a plan
-// is in the new drain's way, NameAmong returns that plan's name, so that the record refuses the drain.
-func NameAmong(plans map[string]api.Plan, drain api.PlanSpec, now time.Time) string {
+// is in the new drain's way, nameAmong returns that plan's name, so that the record refuses the drain.
+func nameAmong(plans map[string]api.Plan, drain api.PlanSpec, now time.Time) string {
 	hosts, wanted := drain.Drained(), timing(drain)
 	for _, verb := range []string{"drain", "drain-now", "drain-once", "drain-cron"} {
 		name := nameFor(verb, hosts)
 		p, exists := plans[name]
-		if exists && !over(p) && slices.Equal(p.Spec.Drained(), hosts) && (timing(p.Spec) == wanted || wanted == "now" && !Pending(p, now)) {
+		if exists && !over(p) && slices.Equal(p.Spec.Drained(), hosts) && (timing(p.Spec) == wanted || wanted == "now" && !pending(p, now)) {
 			return name
 		}
 	}
@@ -92,7 +92,7 @@ func (d *decision) firstItems() []api.PlanResult {
 }
 
 func (d *decision) drainItem(w *api.Workload) api.PlanResult {
-	return api.PlanResult{PlanItem: api.PlanItem{Workload: w.Name, To: Anywhere, Options: d.plan.Spec.DrainOptions}, State: waiting}
+	return api.PlanResult{PlanItem: api.PlanItem{Workload: w.Name, To: anywhere, Options: d.plan.Spec.DrainOptions}, State: waiting}
 }
 
 // find adds what has come to a draining host since, such as a workload whose move there was under way.

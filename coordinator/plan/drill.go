@@ -35,9 +35,9 @@ func nextDrill(p api.Plan, now time.Time) []Action {
 	return nil
 }
 
-// Drilled returns the state change after a plan's drill: the plan waits for the next tick, or stays paused if it was
+// drilled returns the state change after a plan's drill: the plan waits for the next tick, or stays paused if it was
 // paused meanwhile.
-func Drilled(p api.Plan, items []api.PlanResult, now time.Time) (SetState, error) {
+func drilled(p api.Plan, items []api.PlanResult, now time.Time) (SetState, error) {
 	next, err := nextTick(p.Spec.Cron, now)
 	set := SetState{From: p.State, To: api.PlanScheduled, NextRun: next, Items: items}
 	if p.State == api.PlanPaused {

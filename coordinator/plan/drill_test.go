@@ -10,7 +10,7 @@ import (
 
 func TestAPlanThatDrillsWaitsForItsNextTick(t *testing.T) {
 	noon := time.Date(2026, 1, 4, 12, 0, 0, 0, time.UTC) // a Sunday
-	p, err := New(api.PlanSpec{Name: "weekly", Cron: "0 3 * * 0", Drill: &api.DrillRequest{Host: "alpha"}}, noon)
+	p, err := NewPlan(api.PlanSpec{Name: "weekly", Cron: "0 3 * * 0", Drill: &api.DrillRequest{Host: "alpha"}}, noon)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestAPlanThatDrillsWaitsForItsNextTick(t *testing.T) {
 		api.PlanRunning: api.PlanScheduled, api.PlanPaused: api.PlanPaused,
 	} {
 		p.State = was
-		if set, err := Drilled(p, nil, sunday); err != nil || set.To != want || set.NextRun != sunday.AddDate(0, 0, 7) {
+		if set, err := drilled(p, nil, sunday); err != nil || set.To != want || set.NextRun != sunday.AddDate(0, 0, 7) {
 			t.Errorf("%s, and drilled, it does %+v: %v", was, set, err)
 		}
 	}

@@ -124,7 +124,7 @@ func TestFigureADryRunForeseesTheEnd(t *testing.T) {
 }
 
 // drawFleet draws 3 to 8 hosts in racks, groups with rules, and drains of some hosts, by one plan or by one each.
-func drawFleet(r *rand.Rand) (f *fleet, drains []api.DrainRequest) {
+func drawFleet(r *rand.Rand) (f *decideFleet, drains []api.DrainRequest) {
 	f = newFleet(r, 3+r.IntN(6), 1+r.IntN(3), 0.05+0.45*r.Float64(), 4+r.Int64N(6), 4+r.Int64N(6))
 	f.step, f.Limit, f.Groups = 500*time.Millisecond, r.IntN(4), map[string]api.GroupRules{}
 	f.fails = func() bool { return r.IntN(20) == 0 }
@@ -148,7 +148,7 @@ func drawFleet(r *rand.Rand) (f *fleet, drains []api.DrainRequest) {
 }
 
 // breach says which rule a move breaks that begins now, "" if none. It looks at the simulated truth alone.
-func (f *fleet) breach(t *simTree, to string) string {
+func (f *decideFleet) breach(t *simTree, to string) string {
 	rules, bound, room, moving := f.Groups[t.Group], map[*simTree]string{}, map[string]int64{}, 0
 	for _, v := range f.moves {
 		if bound[v.tree] = v.To; v.tree.Group == t.Group {

@@ -21,9 +21,9 @@ const (
 	simPause   = 200 * time.Millisecond
 )
 
-// fleet carries out what Next and drive.Turns say on simulated hosts and links. Plans know what they would in
+// decideFleet carries out what Next and drive.Turns say on simulated hosts and links. Plans know what they would in
 // production: free memory as of the last heartbeat, progress, and neither speeds nor how much will be sent again.
-type fleet struct {
+type decideFleet struct {
 	State
 	step  time.Duration
 	sims  map[string]*simHost
@@ -69,8 +69,8 @@ type simMove struct {
 }
 
 // newFleet makes hosts of 16 processors and 10 Gbit/s, each with trees of log-normal sizes that use a part of its memory.
-func newFleet(r *rand.Rand, hosts, each int, use float64, sizes ...int64) *fleet {
-	f := &fleet{step: 10 * time.Millisecond, sims: map[string]*simHost{}, trees: map[string]*simTree{}}
+func newFleet(r *rand.Rand, hosts, each int, use float64, sizes ...int64) *decideFleet {
+	f := &decideFleet{step: 10 * time.Millisecond, sims: map[string]*simHost{}, trees: map[string]*simTree{}}
 	f.State = State{Now: noon, Hosts: make([]api.Host, hosts), Workloads: make([]api.Workload, hosts*each), Starting: map[Move]string{}, Refused: map[Move]string{}}
 	for i := range f.Hosts {
 		h, size := &f.Hosts[i], sizes[i%len(sizes)]*gib
@@ -106,7 +106,7 @@ func drainOf(first, n int) api.DrainRequest {
 }
 
 // focus keeps of the workloads those of the first n hosts, as the coordinator does for a drain of them.
-func (f *fleet) focus(n int) {
+func (f *decideFleet) focus(n int) {
 	each := len(f.Workloads) / len(f.Hosts)
 	f.Workloads, f.Owned = f.Workloads[:n*each], map[string]int{}
 	for _, h := range f.Hosts[n:] {
@@ -114,7 +114,7 @@ func (f *fleet) focus(n int) {
 	}
 }
 
-func (f *fleet) beat() {
+func (f *decideFleet) beat() {
 	for _, h := range f.sims {
 		h.Facts.MemoryFree, h.LastSeen = h.free, f.Now
 	}
@@ -124,7 +124,7 @@ func (f *fleet) beat() {
 }
 
 // run carries out drains together and returns how long they took, an hour at most.
-func (f *fleet) run(drains ...api.DrainRequest) time.Duration {
+func (f *decideFleet) run(drains ...api.DrainRequest) time.Duration {
 	begun := f.Now
 	f.plans = nil
 	for _, req := range drains {
@@ -142,7 +142,7 @@ func (f *fleet) run(drains ...api.DrainRequest) time.Duration {
 	return f.Now.Sub(begun)
 }
 
-func (f *fleet) decide() (active bool) {
+func (f *decideFleet) decide() (active bool) {
 	s := f.State
 	for _, p := range f.plans {
 		if p.due && Active(p.Plan) {
@@ -156,7 +156,7 @@ func (f *fleet) decide() (active bool) {
 	return active
 }
 
-func (f *fleet) do(p *simPlan, a Action) {
+func (f *decideFleet) do(p *simPlan, a Action) {
 	switch a := a.(type) {
 	case Await:
 		p.await = a
@@ -184,7 +184,7 @@ func (f *fleet) do(p *simPlan, a Action) {
 func (v *simMove) left() float64 { return float64(v.tree.Status.RSS)*(1+v.tree.resent) - v.sent }
 
 // send gives each copy an equal share of both its links, whichever is less.
-func (f *fleet) send() {
+func (f *decideFleet) send() {
 	sending := slices.DeleteFunc(slices.Clone(f.moves), func(v *simMove) bool { return v.index < 0 || v.left() < 1 })
 	for _, v := range sending {
 		v.from.out++
@@ -204,7 +204,7 @@ func (f *fleet) send() {
 }
 
 // advance takes a move to its next phase if it is time, and says whether it has ended.
-func (f *fleet) advance(v *simMove) (over bool) {
+func (f *decideFleet) advance(v *simMove) (over bool) {
 	lasts := f.Now.Sub(v.since)
 	if v.index < 0 {
 		return lasts >= simDoctor && !f.admit(v)
@@ -227,12 +227,12 @@ func (f *fleet) advance(v *simMove) (over bool) {
 	return v.tree.Migration == ""
 }
 
-func (f *fleet) inTurn(m *api.Migration) bool {
+func (f *decideFleet) inTurn(m *api.Migration) bool {
 	r := record.Migration{ID: m.ID, Source: m.Source, Target: m.Target, Phase: m.Phase, Plan: m.Plan, Deadline: f.Now.Add(time.Hour)}
 	return f.turns.Ask(r, true, simPause, f.Now) == nil
 }
 
-func (f *fleet) admit(v *simMove) bool {
+func (f *decideFleet) admit(v *simMove) bool {
 	move, memory := Move{v.tree.Name, v.To}, v.tree.Status.Memory()
 	delete(f.Starting, move)
 	v.plan.due = true
@@ -252,7 +252,7 @@ func (f *fleet) admit(v *simMove) bool {
 	return true
 }
 
-func (f *fleet) enter(v *simMove, phase migration.Phase) {
+func (f *decideFleet) enter(v *simMove, phase migration.Phase) {
 	m := &f.Migrations[v.index]
 	m.Phase, m.Transitions, v.since = phase, append(m.Transitions, api.Transition{Phase: phase, Time: f.Now}), f.Now
 	if !phase.Decided() {
@@ -266,7 +266,7 @@ func (f *fleet) enter(v *simMove, phase migration.Phase) {
 
 // bound returns the largest of bytes ÷ speed over the links of the sources, in seconds. Those of the targets are left
 // out: a bad choice of targets would raise it.
-func (f *fleet) bound() (most float64) {
+func (f *decideFleet) bound() (most float64) {
 	for _, h := range f.sims {
 		most = max(most, h.sent/h.speed)
 	}
@@ -274,7 +274,7 @@ func (f *fleet) bound() (most float64) {
 }
 
 // stayed counts the trees on hosts that are cordoned.
-func (f *fleet) stayed() (n int) {
+func (f *decideFleet) stayed() (n int) {
 	for _, t := range f.trees {
 		if f.sims[t.Owner].Cordoned {
 			n++

@@ -91,7 +91,7 @@ func (d *decision) eventualTarget(i int) (string, reason.Reason) {
 // eventualTargetAlone is eventualTarget for an item without a party.
 func (d *decision) eventualTargetAlone(item api.PlanResult, w *api.Workload) (string, reason.Reason) {
 	q := d.question(item, w)
-	if item.To != Anywhere {
+	if item.To != anywhere {
 		to, why, _ := d.named(item.To, q)
 		return to, why
 	}

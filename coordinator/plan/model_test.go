@@ -162,11 +162,11 @@ func TestAnyPlanEndsWithinItsLimits(t *testing.T) {
 		before := map[string]string{}
 		for _, w := range c.Workloads {
 			before[w.Name] = w.Owner
-			to := rapid.SampledFrom([]string{Anywhere, "alpha", "beta", "gamma", "delta"}).Draw(t, "to")
+			to := rapid.SampledFrom([]string{anywhere, "alpha", "beta", "gamma", "delta"}).Draw(t, "to")
 			spec.Migrations = append(spec.Migrations, api.PlanItem{Workload: w.Name, To: to})
 		}
 		var err error
-		if c.plan, err = New(spec, noon); err != nil {
+		if c.plan, err = NewPlan(spec, noon); err != nil {
 			t.Fatal(err)
 		}
 		c.run()
@@ -192,7 +192,7 @@ func TestAnyDrainEmptiesItsHostOrSaysWhatIsLeft(t *testing.T) {
 		spec := Drain(api.DrainRequest{Host: "alpha"})
 		drawLimits(t, &spec)
 		var err error
-		if c.plan, err = New(spec, noon); err != nil {
+		if c.plan, err = NewPlan(spec, noon); err != nil {
 			t.Fatal(err)
 		}
 		c.run()

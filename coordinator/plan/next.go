@@ -23,7 +23,7 @@ type State struct {
 	Groups     map[string]api.GroupRules
 	Limit      int              // of the fleet; see api.PlanLimit
 	Files      map[string]int64 // by workload: bytes of volumes that it carries, as far as they are known
-	// Refused holds the doctor's reason for each refused move. The host Anywhere means that the workload itself is
+	// Refused holds the doctor's reason for each refused move. The host anywhere means that the workload itself is
 	// refused.
 	Refused map[Move]string
 	// Starting maps the moves that are being admitted, but are not recorded yet, to their plans. They count towards the
@@ -63,8 +63,8 @@ type Delay struct {
 // Move is one workload to one host.
 type Move struct{ Workload, Host string }
 
-// Refusal reports whether err rules out another attempt on the same host. All other errors count as temporary.
-func Refusal(err error) bool {
+// refusal reports whether err rules out another attempt on the same host. All other errors count as temporary.
+func refusal(err error) bool {
 	kind := errs.KindOf(err)
 	return kind == errs.Refused || kind == errs.Invalid || kind == errs.NotFound
 }
@@ -104,7 +104,7 @@ func Next(p api.Plan, s State) []Action {
 
 // launch starts a plan whose time has come. A drain cordons its hosts first, and its items are found now.
 func (d *decision) launch() {
-	if Asleep(d.plan, d.s.Now) {
+	if asleep(d.plan, d.s.Now) {
 		return
 	}
 	items := d.firstItems()

@@ -64,7 +64,7 @@ func mayNeedEachOther(all []*api.Workload) map[string]bool {
 func (d *decision) routeOf(i int) (r route, ok bool) {
 	item := &d.plan.Items[i]
 	w := d.workload(item.Workload)
-	r = route{from: w.Owner, to: Anywhere}
+	r = route{from: w.Owner, to: anywhere}
 	if item.From != "" && !d.drained[w.Owner] {
 		r.from = item.From
 	}
@@ -260,7 +260,7 @@ func (d *decision) heldByParty(i int, item api.PlanResult) bool {
 	case p.target == "":
 		d.setItem(i, item, waiting, p.noTarget)
 	case len(p.unsettled) > 0 && !slices.Contains(p.unsettled, i):
-		d.awaited[AnyMove] = true
+		d.awaited[anyMove] = true
 		d.waitAndKeepOpen(i, reason.New(reason.WaitsForSet, "it goes when %s can, which it may need or serve", d.workloadAt(p.unsettled[0]).Name))
 	case len(p.unchecked) > 0:
 		d.waitAndKeepOpen(i, d.awaitChecks(p, i))
@@ -296,8 +296,8 @@ func (d *decision) wasHarmedOnArrival(item api.PlanResult) bool {
 	return item.State == failed && m != nil && harm(m).Code != "" && reason.Find(item.Reasons, harm(m).Code).Code != ""
 }
 
-// Midway reports whether cancelling a plan now could part workloads that may need each other.
-func Midway(p api.Plan, s State) bool {
+// midway reports whether cancelling a plan now could part workloads that may need each other.
+func midway(p api.Plan, s State) bool {
 	d := newDecision(p, s)
 	d.arrange()
 	return slices.ContainsFunc(d.parties, func(p *party) bool { return p.underWay })

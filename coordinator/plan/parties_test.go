@@ -68,12 +68,12 @@ func TestAPartyIsCheckedWholeAndGoesToOneHost(t *testing.T) {
 		{"one that has passed waits for the other", both, w().passed("gamma", "db"), "check site on gamma"},
 		{"then all go", both, w().passed("gamma", "db", "site"), lines("start db (waiting) to gamma", "start site (waiting) to gamma")},
 		{"a host that refuses one gets none", both, w().passed("beta", "db").refuse("site", "beta", "x"), "check site on delta"},
-		{"if one cannot go, none does", both, w().passed("beta", "db").refuse("site", Anywhere, "a ring"), lines(held, ring, "running -> failed")},
-		{"but what is independent does", draining("db anywhere", "site anywhere", "box anywhere"), w().on("alpha", "box").refuse("site", Anywhere, "a ring"),
+		{"if one cannot go, none does", both, w().passed("beta", "db").refuse("site", anywhere, "a ring"), lines(held, ring, "running -> failed")},
+		{"but what is independent does", draining("db anywhere", "site anywhere", "box anywhere"), w().on("alpha", "box").refuse("site", anywhere, "a ring"),
 			lines(held, ring, "start box (waiting) to beta")},
-		{"unless the operator says so", with(both, func(p *api.Plan) { p.Spec.Split = true }), w().refuse("site", Anywhere, "a ring"),
+		{"unless the operator says so", with(both, func(p *api.Plan) { p.Spec.Split = true }), w().refuse("site", anywhere, "a ring"),
 			lines("start db (waiting) to beta", ring)},
-		{"as by the fallback stay", both, w().refuse("site", Anywhere, "a ring").workload("site", func(w *api.Workload) { w.Spec.Fallback = workload.Stay }),
+		{"as by the fallback stay", both, w().refuse("site", anywhere, "a ring").workload("site", func(w *api.Workload) { w.Spec.Fallback = workload.Stay }),
 			lines("start db (waiting) to beta", "mark 1 site skipped: it cannot move, and stays: it goes down with alpha, and starts when that has booted")},
 		{"what has ended holds nothing back", both, w().workload("site", func(w *api.Workload) { w.Status.State = workload.Exited }),
 			lines("start db (waiting) to beta", "mark 1 site skipped: it has exited: there is nothing to move")},
@@ -127,7 +127,7 @@ func TestAPartyThatHasBegunIsNotLeftParted(t *testing.T) {
 	if actions := said(Next(hit, crashed.State)); !strings.Contains(actions, "start db (moved) to alpha") {
 		t.Errorf("after a death in probation: %s", actions)
 	}
-	if !Midway(draining(db, "site anywhere"), w().State) || Midway(draining("db anywhere", "site anywhere"), newWorld().adopted("alpha", "db", "site").State) {
+	if !midway(draining(db, "site anywhere"), w().State) || midway(draining("db anywhere", "site anywhere"), newWorld().adopted("alpha", "db", "site").State) {
 		t.Error("a plan is midway only once a party has begun")
 	}
 }
@@ -164,7 +164,7 @@ func TestAnyPlanLeavesAPartyOnOneHostUnlessTheWayBackFails(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		c := &cluster{t: t, world: newWorld()}
 		spec := Drain(api.DrainRequest{Host: "alpha"})
-		listed, to := rapid.Bool().Draw(t, "listed"), rapid.SampledFrom([]string{Anywhere, "beta"}).Draw(t, "to")
+		listed, to := rapid.Bool().Draw(t, "listed"), rapid.SampledFrom([]string{anywhere, "beta"}).Draw(t, "to")
 		if listed {
 			spec = api.PlanSpec{Name: "p", OnFailure: rapid.SampledFrom([]string{"continue", "stop", "move-back"}).Draw(t, "on failure")}
 		}
@@ -177,7 +177,7 @@ func TestAnyPlanLeavesAPartyOnOneHostUnlessTheWayBackFails(t *testing.T) {
 		spec.Deadline = time.Duration(rapid.IntRange(0, 20).Draw(t, "deadline")) * time.Second
 		drawLimits(t, &spec)
 		var err error
-		c.plan, err = New(spec, noon)
+		c.plan, err = NewPlan(spec, noon)
 		if err != nil {
 			t.Fatal(err)
 		}

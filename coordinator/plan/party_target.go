@@ -13,20 +13,20 @@ import (
 
 // Limits on the doctor's concurrent checks for one plan.
 const (
-	ChecksPerHost = 8
-	MaxChecks     = 128
+	checksPerHost = 8
+	maxChecks     = 128
 )
 
 // chooseForAll sets the target of a party that has not begun, or else says why there is none. It reports whether that
 // reason lasts.
 func (d *decision) chooseForAll(p *party) (lasting bool) {
 	q := d.questionForAll(p)
-	if q.Exclude[Anywhere] != "" {
+	if q.Exclude[anywhere] != "" {
 		return true
 	}
 	var whyNot string
 	var transient bool
-	if p.to == Anywhere {
+	if p.to == anywhere {
 		p.target = cmp.Or(d.earlierChoice(p, q), d.bestHost(q))
 		if p.target != "" {
 			return false
@@ -119,7 +119,7 @@ func (d *decision) countClaim(c Claim) {
 // withParty is named for a head whose party has a target.
 func (d *decision) withParty(p *party, q placement.Question) (to string, why reason.Reason, transient bool) {
 	h := d.fleet.Host(p.target)
-	if h.Cordoned && p.to == Anywhere {
+	if h.Cordoned && p.to == anywhere {
 		return "", reason.New(reason.HostCordoned, "%s has been cordoned", h.Name).WithCommand("drover uncordon %s", h.Name), false
 	}
 	h.Reserved -= p.claimed // that room is the head's own
@@ -148,10 +148,10 @@ func (d *decision) check() {
 		if len(doubtful) > 0 { // what one host has refused, the next probably refuses too
 			heads = doubtful
 		}
-		for _, i := range heads[:min(len(heads), ChecksPerHost)] {
+		for _, i := range heads[:min(len(heads), checksPerHost)] {
 			item, w := d.plan.Items[i], d.workloadAt(i)
 			delayed := d.s.Now.Before(d.s.Delayed[Move{w.Name, p.target}].Until)
-			if d.s.Checking[w.Name] != "" || delayed || w.Migration != "" || w.Status.End.Restarts() || running >= MaxChecks {
+			if d.s.Checking[w.Name] != "" || delayed || w.Migration != "" || w.Status.End.Restarts() || running >= maxChecks {
 				continue
 			}
 			running++

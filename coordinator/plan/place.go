@@ -41,7 +41,7 @@ func (d *decision) askedTarget() string {
 	if named := d.plan.Spec.DrainTo; len(named) > 0 {
 		return named[0]
 	}
-	return Anywhere
+	return anywhere
 }
 
 // target returns the host for an item, or "" with the reason and whether it may pass by itself.
@@ -50,7 +50,7 @@ func (d *decision) target(i int, item api.PlanResult, w *api.Workload) (to strin
 	if p := d.partyOf[i]; p != nil && p.target != "" {
 		return d.withParty(p, q)
 	}
-	if item.To != Anywhere && !d.isDrain() {
+	if item.To != anywhere && !d.isDrain() {
 		return d.named(item.To, q)
 	}
 	if why := d.refusedEverywhere(q); why.Code != "" {
@@ -60,10 +60,10 @@ func (d *decision) target(i int, item api.PlanResult, w *api.Workload) (to strin
 	case c.Now != "" && (c.Soon == "" || d.hangs(c.Soon)):
 		return c.Now, why, false
 	case c.Now != "":
-		d.awaited[AnyMove] = true
+		d.awaited[anyMove] = true
 		return "", d.waitsForTurn("%s is busy, and suits it better than the hosts that are not", c.Soon), true
 	case c.Soon != "":
-		d.awaited[AnyMove] = true
+		d.awaited[anyMove] = true
 		if d.fleet.Host(c.Soon).Full && !d.plan.Spec.ByLinks {
 			return "", d.waitsForTurn("the plan moves %d at once to a host, and each that could take it has as many", d.plan.Spec.PerTarget), true
 		}
@@ -82,7 +82,7 @@ func (d *decision) hangs(host string) bool {
 
 // refusedEverywhere says that the doctor's objection is to the workload itself; it has no code if there is none.
 func (d *decision) refusedEverywhere(q placement.Question) reason.Reason {
-	if why := q.Exclude[Anywhere]; why != "" {
+	if why := q.Exclude[anywhere]; why != "" {
 		return reason.New(reason.NoHostFits, "no host can take it: %s", why).
 			WithCommand("drover doctor %s --to %s says how to mend it", q.Workload, d.askedTarget())
 	}
@@ -146,9 +146,9 @@ func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Ques
 	return q.Needing(w.Status.Memory(), item.Options.MayBeLean(source.Engine))
 }
 
-// Suggest returns the best host for a workload that no plan moves, or "" and why there is none. w has no owner if it is
+// suggest returns the best host for a workload that no plan moves, or "" and why there is none. w has no owner if it is
 // yet to be started.
-func Suggest(w api.Workload, s State) (host, whyNot string) {
+func suggest(w api.Workload, s State) (host, whyNot string) {
 	d := newDecision(api.Plan{}, s)
 	d.liftLimits()
 	q := d.question(api.PlanResult{}, &w)

@@ -135,7 +135,7 @@ func restarting(w *api.Workload) reason.Reason {
 // noHost says why none of the hosts can take a workload.
 func (d *decision) noHost(w *api.Workload, whyNot string) reason.Reason {
 	why := reason.New(reason.NoHostFits, "no host can take it: %s", whyNot)
-	if named := d.askedTarget(); named != Anywhere {
+	if named := d.askedTarget(); named != anywhere {
 		return why.WithCommand("uncordon or fix %s (drover doctor %s --to %[1]s says how), or name another host", named, w.Name)
 	}
 	return why.WithCommand("uncordon or fix one of them (drover doctor %s --to HOST says how), or let another host join", w.Name)
@@ -174,8 +174,8 @@ func notYetBack(why reason.Reason) reason.Reason {
 	return why
 }
 
-// Waits returns the reasons of the Wait actions, by item index.
-func Waits(actions []Action) map[int]reason.Reason {
+// waits returns the reasons of the Wait actions, by item index.
+func waits(actions []Action) map[int]reason.Reason {
 	waits := map[int]reason.Reason{}
 	for _, a := range actions {
 		if w, ok := a.(Wait); ok {

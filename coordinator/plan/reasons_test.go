@@ -22,7 +22,7 @@ func decided(p api.Plan, s State) api.Plan {
 			p.Items[m.Index] = m.Item
 		}
 	}
-	return Explain(p, Waits(actions))
+	return Explain(p, waits(actions))
 }
 
 func TestEveryItemThatWaitsOrWasNotMovedHasItsCode(t *testing.T) {
@@ -122,7 +122,7 @@ func TestAMoveThatCouldNotBeginIsTriedAgainLater(t *testing.T) {
 			{"now", p.plan, delayed(on(p.from), p.to, 0), fmt.Sprintf("start a (%s) to %s", p.plan.Items[0].State, p.to)},
 		})
 		for _, until := range []time.Duration{0, time.Second} {
-			if why := Waits(Next(p.plan, delayed(on(p.from), p.to, until).State))[0]; why.Code != reason.WaitsToRetry {
+			if why := waits(Next(p.plan, delayed(on(p.from), p.to, until).State))[0]; why.Code != reason.WaitsToRetry {
 				t.Errorf("%s to %s says %+v", p.plan.State, p.to, why)
 			}
 		}

@@ -82,7 +82,7 @@ func (d *decision) staysWith(i, head int) reason.Reason {
 
 // awaitSet makes the plan wait for the move that takes a workload along, and returns the reason.
 func (d *decision) awaitSet() reason.Reason {
-	d.awaited[AnyMove] = true
+	d.awaited[anyMove] = true
 	return reason.New(reason.WaitsForSet, "it moves with another service of its set")
 }
 

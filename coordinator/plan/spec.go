@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// Anywhere as a target leaves the choice to placement.
-	Anywhere = "anywhere"
+	// anywhere as a target leaves the choice to placement.
+	anywhere = "anywhere"
 
 	maxItems    = 10_000
 	maxParallel = 1000
@@ -27,8 +27,8 @@ const (
 	onFailureMoveBack = "move-back"
 )
 
-// New validates a spec, fills in the defaults and returns the scheduled plan for the record.
-func New(spec api.PlanSpec, now time.Time) (api.Plan, error) {
+// NewPlan validates a spec, fills in the defaults and returns the scheduled plan for the record.
+func NewPlan(spec api.PlanSpec, now time.Time) (api.Plan, error) {
 	if err := Validate(spec); err != nil {
 		return api.Plan{}, err
 	}
@@ -55,7 +55,7 @@ func withDefaults(s api.PlanSpec) api.PlanSpec {
 	s.Migrations = slices.Clone(s.Migrations)
 	for i := range s.Migrations {
 		if s.Migrations[i].To == "" {
-			s.Migrations[i].To = Anywhere
+			s.Migrations[i].To = anywhere
 		}
 	}
 	return s
@@ -105,8 +105,8 @@ func Validate(s api.PlanSpec) error {
 			bad("migrations[%d]: %s is moved twice", i, m.Workload)
 		}
 		seen[m.Workload] = true
-		if m.To != "" && m.To != Anywhere && workload.ValidName("host", m.To) != nil {
-			bad("migrations[%d]: to must be a host or %q, not %q", i, Anywhere, m.To)
+		if m.To != "" && m.To != anywhere && workload.ValidName("host", m.To) != nil {
+			bad("migrations[%d]: to must be a host or %q, not %q", i, anywhere, m.To)
 		}
 		if err := m.Options.Check(); err != nil {
 			bad("migrations[%d]: %w", i, err)
@@ -158,16 +158,16 @@ func firstRun(s api.PlanSpec, now time.Time) (time.Time, error) {
 
 // nextTick returns the first tick of a cron expression after a time.
 func nextTick(text string, after time.Time) (time.Time, error) {
-	schedule, err := cron.Parse(text)
+	schedule, err := cron.ParseCron(text)
 	if err != nil {
 		return time.Time{}, err
 	}
 	return schedule.Next(after)
 }
 
-// Pending reports whether a plan waits for the time of its next run, paused or not.
-func Pending(p api.Plan, now time.Time) bool {
-	return Asleep(p, now) || p.State == api.PlanPaused && !p.NextRun.IsZero() && (p.Spec.Cron != "" || !p.Spec.StartAt.IsZero())
+// pending reports whether a plan waits for the time of its next run, paused or not.
+func pending(p api.Plan, now time.Time) bool {
+	return asleep(p, now) || p.State == api.PlanPaused && !p.NextRun.IsZero() && (p.Spec.Cron != "" || !p.Spec.StartAt.IsZero())
 }
 
 // Active reports whether Next may still have something to do for the plan. A cancelled one is active until its last
@@ -183,9 +183,9 @@ func over(p api.Plan) bool {
 	return p.State == api.PlanDone || p.State == api.PlanFailed || p.State == api.PlanCancelled
 }
 
-// Steer returns the state change to pause (PlanPaused), resume (PlanRunning) or cancel (PlanCancelled) a plan. If
+// steer returns the state change to pause (PlanPaused), resume (PlanRunning) or cancel (PlanCancelled) a plan. If
 // nothing needs to change, From equals To.
-func Steer(p api.Plan, to api.PlanState, now time.Time) (SetState, error) {
+func steer(p api.Plan, to api.PlanState, now time.Time) (SetState, error) {
 	switch {
 	case to != api.PlanPaused && to != api.PlanRunning && to != api.PlanCancelled:
 		return SetState{}, errs.New(errs.Invalid, "a plan cannot be told to be %s", to).WithNext("pause, resume or cancel it")

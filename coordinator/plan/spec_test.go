@@ -63,12 +63,12 @@ func TestANewPlanIsScheduledWithItsDefaults(t *testing.T) {
 		{"at the next tick", func(s *api.PlanSpec) { s.Cron = "15 * * * *" }, noon.Add(15 * time.Minute)},
 		{"at the first tick after its time", func(s *api.PlanSpec) { s.Cron, s.StartAt = "15 * * * *", later }, later.Add(15 * time.Minute)},
 	} {
-		p, err := New(spec(c.change), noon)
+		p, err := NewPlan(spec(c.change), noon)
 		if err != nil || p.State != api.PlanScheduled || !p.NextRun.Equal(c.want) {
 			t.Errorf("%s: got %s at %v, %v; want scheduled at %v", c.why, p.State, p.NextRun, err, c.want)
 		}
 		s := p.Spec
-		if s.Parallel != 4 || s.PerSource != 2 || s.PerTarget != 2 || s.OnFailure != "continue" || p.Items[1].To != Anywhere || p.Items[0].State != waiting {
+		if s.Parallel != 4 || s.PerSource != 2 || s.PerTarget != 2 || s.OnFailure != "continue" || p.Items[1].To != anywhere || p.Items[0].State != waiting {
 			t.Errorf("%s: defaults are missing in %+v", c.why, p)
 		}
 	}
@@ -101,7 +101,7 @@ func TestSteer(t *testing.T) {
 	} {
 		p := api.Plan{Spec: spec(nil), State: c.from, NextRun: c.nextRun}
 		p.Spec.Cron = c.cron
-		got, err := Steer(p, c.ask, noon)
+		got, err := steer(p, c.ask, noon)
 		if c.want == "" {
 			if err == nil {
 				t.Errorf("%s told to be %s: want a refusal, got %+v", c.from, c.ask, got)

@@ -15,10 +15,10 @@ func TestADrainLeavesWhatMayStayOnlyIfItCannotMove(t *testing.T) {
 	}
 	check(t, []rule{
 		{"it can move", draining("a anywhere"), w(), "start a (waiting) to beta"},
-		{"it cannot", draining("a anywhere"), w().refuse("a", Anywhere, "io_uring"),
+		{"it cannot", draining("a anywhere"), w().refuse("a", anywhere, "io_uring"),
 			lines("mark 0 a skipped: it cannot move, and stays: it goes down with alpha, and starts when that has booted", "running -> done")},
 	})
-	got := Rehearse(Drain(api.DrainRequest{Host: "alpha"}), w().refuse("a", Anywhere, "io_uring").State)
+	got := Rehearse(Drain(api.DrainRequest{Host: "alpha"}), w().refuse("a", anywhere, "io_uring").State)
 	if why := got.Items[0].Reasons; reason.Find(why, reason.WorkloadStays).Code == "" {
 		t.Errorf("a dry run says %v", why)
 	}

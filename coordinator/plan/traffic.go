@@ -22,8 +22,8 @@ const (
 	settlesWithin = 30 * time.Second
 )
 
-// link is the traffic of all running moves in one direction of a host's network link.
-type link struct {
+// sharedLink is the traffic of all running moves in one direction of a host's network link.
+type sharedLink struct {
 	moves  int   // that have not ended
 	copies int   // those of them that have no verdict yet
 	left   int64 // bytes that they have yet to send
@@ -57,8 +57,8 @@ func (d *decision) left(f flight) int64 {
 
 // traffic tracks all running moves, whether a plan or a person started them.
 type traffic struct {
-	own, all link
-	out, in  map[string]link
+	own, all sharedLink
+	out, in  map[string]sharedLink
 	byGroup  map[string][]flight
 	shorts   map[string]int     // by source: short moves that have no verdict yet
 	speeds   map[string]float64 // by source, once asked for
@@ -67,7 +67,7 @@ type traffic struct {
 
 func newTraffic() traffic {
 	return traffic{
-		out: map[string]link{}, in: map[string]link{}, byGroup: map[string][]flight{},
+		out: map[string]sharedLink{}, in: map[string]sharedLink{}, byGroup: map[string][]flight{},
 		shorts: map[string]int{}, speeds: map[string]float64{}, bound: map[string]string{},
 	}
 }
@@ -79,7 +79,7 @@ func (d *decision) speedFrom(host string) float64 {
 	return d.speeds[host]
 }
 
-func (l link) with(f flight, left int64) link {
+func (l sharedLink) with(f flight, left int64) sharedLink {
 	if l.moves++; f.copying() {
 		l.copies++
 		l.left += left
@@ -128,7 +128,7 @@ func (d *decision) countEnded(m *api.Migration) {
 }
 
 // full says whether a link takes no further move of this plan now.
-func (d *decision) full(h *placement.Host, l link, limit int, speed float64) bool {
+func (d *decision) full(h *placement.Host, l sharedLink, limit int, speed float64) bool {
 	switch {
 	case !d.plan.Spec.ByLinks:
 		return l.moves >= limit
@@ -146,7 +146,7 @@ func (d *decision) planFull() reason.Reason {
 	case !spec.ByLinks && d.own.moves >= spec.Parallel:
 		return d.waitsForTurn("the plan moves %d at once", spec.Parallel)
 	case d.all.copies >= cmp.Or(d.s.Limit, api.MaxMoving):
-		d.awaited[AnyMove] = true
+		d.awaited[anyMove] = true
 		return d.waitsForTurn("the fleet moves %d at once", cmp.Or(d.s.Limit, api.MaxMoving)).WithCommand("drover plan limit")
 	}
 	return reason.Reason{}

@@ -26,7 +26,7 @@ func TestAGroupsLimitCountsEverybodysMovesToTheirEnd(t *testing.T) {
 	w := newWorld().on("alpha", "a").on("gamma", "b").web(api.GroupRules{Moving: 1}, "a", "b").
 		move("other", "b", "beta", "gamma", migration.Released)
 	actions := Next(paced(draining("a anywhere skipped")), w.State)
-	if why := Waits(actions)[0]; said(actions) != "" || why.Code != reason.WaitsForGroup || !why.Until.Equal(noon.Add(2*time.Second)) {
+	if why := waits(actions)[0]; said(actions) != "" || why.Code != reason.WaitsForGroup || !why.Until.Equal(noon.Add(2*time.Second)) {
 		t.Errorf("it does %q and says %+v", said(actions), why)
 	}
 	await := actions[len(actions)-1].(Await)
@@ -95,7 +95,7 @@ func TestMovesThatShareALinkMeasureItTogether(t *testing.T) {
 }
 
 func TestAnObjectionToTheWorkloadItselfEndsTheSearch(t *testing.T) {
-	check(t, []rule{{"io_uring", draining("a anywhere"), newWorld().on("alpha", "a").refuse("a", Anywhere, "a ring"),
+	check(t, []rule{{"io_uring", draining("a anywhere"), newWorld().on("alpha", "a").refuse("a", anywhere, "a ring"),
 		lines("mark 0 a skipped: no host can take it: a ring", "running -> failed")}})
 }
 

@@ -43,8 +43,8 @@ func ProofOf(w record.Workload, silent bool, off string) (Proof, error) {
 	return Lives, nil
 }
 
-// PointSlack is how late a restore point may be. Hosts report once a second, and taking a point takes time.
-const PointSlack = 10 * time.Second
+// pointSlack is how late a restore point may be. Hosts report once a second, and taking a point takes time.
+const pointSlack = 10 * time.Second
 
 // SendsPoints returns an error if a silent owner has recently sent a restore point. It is then not off, only cut off
 // from the coordinators. newest is the newest reported point, or nil.
@@ -52,8 +52,8 @@ func SendsPoints(w record.Workload, newest *api.NewestPoint, silent time.Duratio
 	if w.Protection == nil || newest == nil || newest.Epoch != w.Epoch {
 		return nil
 	}
-	again := min(w.Protection.Every, time.Minute) + PointSlack - now.Sub(newest.Time)
-	if again <= 0 || newest.Time.Sub(now.Add(-silent)) < PointSlack {
+	again := min(w.Protection.Every, time.Minute) + pointSlack - now.Sub(newest.Time)
+	if again <= 0 || newest.Time.Sub(now.Add(-silent)) < pointSlack {
 		return nil
 	}
 	return errs.New(errs.Refused, "host %s has sent a restore point to %s since it fell silent: it is not off", w.Owner,

@@ -27,7 +27,7 @@ type accounts struct {
 }
 
 // flags returns the reader of mapping flags. The first call takes 10 ms or more, so it is made before the freeze.
-var flags = sync.OnceValues(vmflags.New)
+var flags = sync.OnceValues(vmflags.newVMFlagsReader)
 
 // muchMemory is the resident size, in bytes, above which replacing a process's smaps pays off.
 const muchMemory = 16 << 20

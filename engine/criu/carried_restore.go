@@ -116,7 +116,7 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 }
 
 // offer returns the descriptors that plain forks can take by themselves, and the pid of the injector that has them.
-func (c *carriedFiles) offer(ctx context.Context, root int, forks []int) (builder int, offered map[int]cloning.Carried, err error) {
+func (c *carriedFiles) offer(ctx context.Context, root int, forks []int) (builder int, offered map[int]cloning.CarriedSockets, err error) {
 	if c.list == nil || len(forks) == 0 {
 		return 0, nil, nil
 	}

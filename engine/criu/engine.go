@@ -66,7 +66,7 @@ func New(c Config) *Engine {
 	}
 	e := &Engine{path: c.Path, log: c.Log, tracks: !c.NoTracking, injector: c.Injector}
 	if inject.Supported {
-		e.resumer = resume.New(c.Injector, c.Log)
+		e.resumer = resume.NewResumer(c.Injector, c.Log)
 	}
 	return e
 }
@@ -251,4 +251,4 @@ func netnsOf(pid int) string {
 }
 
 // bitsWork probes the softdirty tracker once, because the probe patches the kernel's code.
-var bitsWork = sync.OnceValue(mmwatch.Probe)
+var bitsWork = sync.OnceValue(mmwatch.ProbeMMWatch)

@@ -43,7 +43,7 @@ func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
 	})
 }
 
-func (q queue) empty() bool { return !watches.Unread(q.pid, q.fd) }
+func (q queue) empty() bool { return !watches.HasUnreadEvents(q.pid, q.fd) }
 
 // noEventsWait fails if a queue of the frozen tree has events.
 func noEventsWait(t engine.Tree, queues []queue) error {

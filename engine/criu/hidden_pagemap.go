@@ -20,8 +20,8 @@ import (
 
 // A pread is intercepted from this offset and size on. CRIU is shown the pages of other reads, and dumps them.
 const (
-	leastOffset = 4 << 20 / image.PageSize * pagemap.EntrySize // spares the dynamic loader's reads
-	leastSize   = 32 * pagemap.EntrySize                       // an answer costs as much as dumping that many pages
+	leastOffset = 4 << 20 / image.PageSize * pagemap.PagemapEntrySize // spares the dynamic loader's reads
+	leastSize   = 32 * pagemap.PagemapEntrySize                       // an answer costs as much as dumping that many pages
 )
 
 // readFilter returns the part of a seccomp filter that intercepts pread. It goes on with the next part for other calls.
@@ -58,13 +58,13 @@ type readCall struct {
 // concernsHidden reports whether a process's read of a descriptor covers hidden memory. It is faster than entriesRead.
 func (u *hiddenMemory) concernsHidden(pid int, fd, size, offset uint64) bool {
 	s, err := u.space(proc.Path(pid, "fd/"+strconv.FormatUint(fd, 10)))
-	return err == nil && len(overlapping(s.may, offset/pagemap.EntrySize*image.PageSize, (offset+size)/pagemap.EntrySize*image.PageSize)) > 0
+	return err == nil && len(overlapping(s.may, offset/pagemap.PagemapEntrySize*image.PageSize, (offset+size)/pagemap.PagemapEntrySize*image.PageSize)) > 0
 }
 
 // entriesRead answers a read of a pagemap as the kernel would, but as if the hidden mappings had no pages. It returns
 // false if the kernel is to answer.
 func (u *hiddenMemory) entriesRead(c readCall) bool {
-	if c.size%pagemap.EntrySize != 0 || c.offset%pagemap.EntrySize != 0 || c.buffer%pagemap.EntrySize != 0 {
+	if c.size%pagemap.PagemapEntrySize != 0 || c.offset%pagemap.PagemapEntrySize != 0 || c.buffer%pagemap.PagemapEntrySize != 0 {
 		return false
 	}
 	s, err := u.space(osfile.Path(c.file))
@@ -72,26 +72,26 @@ func (u *hiddenMemory) entriesRead(c readCall) bool {
 		return false
 	}
 	var own *os.File // CRIU's pagemap, if the read is worth it
-	if c.size > 4*perWrite*pagemap.EntrySize {
+	if c.size > 4*perWrite*pagemap.PagemapEntrySize {
 		if own, err = os.Open(proc.Path(c.pid, "pagemap")); err != nil {
 			return false
 		}
 		defer own.Close()
 	}
-	left := c.size / pagemap.EntrySize
-	buf := make([]pagemap.Entry, min(left, perWrite))
-	for addr := c.offset / pagemap.EntrySize * image.PageSize; left > 0; {
-		entries := buf[:min(left, perWrite-uint64(c.buffer)/pagemap.EntrySize%perWrite)] // aligned, so that it touches no page of the next
+	left := c.size / pagemap.PagemapEntrySize
+	buf := make([]pagemap.PagemapEntry, min(left, perWrite))
+	for addr := c.offset / pagemap.PagemapEntrySize * image.PageSize; left > 0; {
+		entries := buf[:min(left, perWrite-uint64(c.buffer)/pagemap.PagemapEntrySize%perWrite)] // aligned, so that it touches no page of the next
 		n := uint64(len(entries))
-		if shown := overlapping(s.shown, addr, addr+n*image.PageSize); len(shown) > 0 || own == nil || !isUntouched(own, uint64(c.buffer), n*pagemap.EntrySize) {
+		if shown := overlapping(s.shown, addr, addr+n*image.PageSize); len(shown) > 0 || own == nil || !isUntouched(own, uint64(c.buffer), n*pagemap.PagemapEntrySize) {
 			if readShown(c.file, shown, addr, entries) != nil {
 				return false
 			}
-			if _, err := c.memory.WriteAt(pagemap.Bytes(entries), c.buffer); err != nil {
+			if _, err := c.memory.WriteAt(pagemap.PagemapBytes(entries), c.buffer); err != nil {
 				return false
 			}
 		}
-		c.buffer, addr, left = c.buffer+int64(n*pagemap.EntrySize), addr+n*image.PageSize, left-n
+		c.buffer, addr, left = c.buffer+int64(n*pagemap.PagemapEntrySize), addr+n*image.PageSize, left-n
 	}
 	return true
 }
@@ -99,10 +99,10 @@ func (u *hiddenMemory) entriesRead(c readCall) bool {
 // isUntouched reports whether a part of CRIU's buffer has no page, and so reads as zeros. Writing those would make CRIU
 // take 2 MiB for each GiB of the largest mapping.
 func isUntouched(own *os.File, addr, size uint64) bool {
-	var pages [perWrite * pagemap.EntrySize / image.PageSize]pagemap.Entry
+	var pages [perWrite * pagemap.PagemapEntrySize / image.PageSize]pagemap.PagemapEntry
 	all := pages[:(addr%image.PageSize+size+image.PageSize-1)/image.PageSize]
-	zero := pagemap.Zero()
-	return pagemap.Read(own, addr, all) == nil && !slices.ContainsFunc(all, func(e pagemap.Entry) bool { return e.Private(zero) })
+	zero := pagemap.ZeroPageEntry()
+	return pagemap.ReadPagemap(own, addr, all) == nil && !slices.ContainsFunc(all, func(e pagemap.PagemapEntry) bool { return e.Private(zero) })
 }
 
 // overlapping returns those of the sorted ranges that overlap [start, end).
@@ -112,11 +112,11 @@ func overlapping(all []image.Range, start, end uint64) []image.Range {
 }
 
 // readShown fills entries from addr on. All but the shown pages are missing.
-func readShown(file *os.File, shown []image.Range, addr uint64, entries []pagemap.Entry) error {
+func readShown(file *os.File, shown []image.Range, addr uint64, entries []pagemap.PagemapEntry) error {
 	clear(entries)
 	for _, m := range shown {
 		from, to := max(m.Start, addr), min(m.End, addr+uint64(len(entries))*image.PageSize)
-		if err := pagemap.Read(file, from, entries[(from-addr)/image.PageSize:(to-addr)/image.PageSize]); err != nil {
+		if err := pagemap.ReadPagemap(file, from, entries[(from-addr)/image.PageSize:(to-addr)/image.PageSize]); err != nil {
 			return err
 		}
 	}
@@ -156,8 +156,8 @@ func (s *hiddenSpace) walk(file *os.File, unused []image.Range) error {
 }
 
 func (s *hiddenSpace) walkRange(file *os.File, start, end uint64) error {
-	zero := pagemap.Zero()
-	err := pagemap.Each(file, start, end, func(addr uint64, entries []pagemap.Entry) error {
+	zero := pagemap.ZeroPageEntry()
+	err := pagemap.EachPage(file, start, end, func(addr uint64, entries []pagemap.PagemapEntry) error {
 		for _, e := range entries {
 			switch last := len(s.pages) - 1; {
 			case !e.Private(zero):

@@ -130,14 +130,14 @@ func TestAReadOfAPagemapShowsOnlyThePagesOfFiles(t *testing.T) {
 	buffer := mappedBytes(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	private := func(addr, pages uint64) (found []int) {
 		copy(buffer, strings.Repeat("\x80", len(buffer))) // CRIU reuses its buffer
-		c.buffer, c.offset, c.size = int64(addressOf(buffer)), addr/image.PageSize*entries.EntrySize, pages*entries.EntrySize
+		c.buffer, c.offset, c.size = int64(addressOf(buffer)), addr/image.PageSize*entries.PagemapEntrySize, pages*entries.PagemapEntrySize
 		if !u.entriesRead(c) {
 			t.Fatal("the read was left to the kernel")
 		}
-		got := make([]entries.Entry, pages)
-		copy(entries.Bytes(got), buffer)
+		got := make([]entries.PagemapEntry, pages)
+		copy(entries.PagemapBytes(got), buffer)
 		for i, e := range got {
-			if e.Private(entries.Zero()) {
+			if e.Private(entries.ZeroPageEntry()) {
 				found = append(found, i)
 			}
 		}

@@ -229,7 +229,7 @@ func sendLaunch(c *net.UnixConn, v any, files ...*os.File) error {
 }
 
 func receiveLaunch(c *net.UnixConn, v any) (files []*os.File, err error) {
-	p, err := fdpass.Receive(c, make([]byte, maxMessage), mostLaunchFiles)
+	p, err := fdpass.ReceiveFDs(c, make([]byte, maxMessage), mostLaunchFiles)
 	if err != nil {
 		return nil, err
 	}

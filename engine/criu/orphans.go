@@ -20,7 +20,7 @@ func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why erro
 	}
 	var orphans []proc.Descriptor
 	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
-		if injected.Is(d.Pid, d.FD, d.Target()) {
+		if injected.IsMarked(d.Pid, d.FD, d.Target()) {
 			orphans = append(orphans, d)
 		}
 	}
@@ -34,7 +34,7 @@ func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why erro
 	defer injector.Close()
 	for _, d := range orphans {
 		err := withPidfd(d.Pid, func(pid, pidfd int) error { return injector.CloseStray(ctx, pid, pidfd, inject.Uffd{Number: d.FD}) })
-		if err != nil && injected.Is(d.Pid, d.FD, d.Target()) {
+		if err != nil && injected.IsMarked(d.Pid, d.FD, d.Target()) {
 			return errs.New(errs.Failed, "dump pid %d: close a userfaultfd that drover has left in it: %w", t.Pid, err).WithNext("try again")
 		}
 	}

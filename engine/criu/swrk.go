@@ -255,7 +255,7 @@ func (s *swrk) read(ctx context.Context, b []byte) (int, error) {
 	stop := context.AfterFunc(ctx, func() { _ = s.conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for {
-		n, err := fdpass.Read(s.conn, b)
+		n, err := fdpass.ReadMessage(s.conn, b)
 		if !errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
 			return n, err
 		}

@@ -60,10 +60,10 @@ func (d *dump) countTasks() int {
 var fewPlainTasks = fmt.Sprintf("fewer than %d are plain", plain.Least)
 
 // whyNoHiding returns "" if the dump can look for plain tasks in a tree that has this many tasks.
-func (d *dump) whyNoHiding(tasks int) string {
+func (d *dump) whyNoHiding(taskCount int) string {
 	at, failed := d.engine.unplain.Load(d.tree)
 	switch {
-	case tasks <= plain.Least:
+	case taskCount <= plain.Least:
 		return fewPlainTasks
 	case d.hidden == nil || d.engine.resumer == nil:
 		return "drover cannot answer CRIU's calls in this dump"

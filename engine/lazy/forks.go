@@ -21,7 +21,7 @@ const mostShared = 32 << 20
 
 // acceptCloner starts to serve the injector that clones plain forks. It refuses a second one.
 func (f *Filler) acceptCloner(socket *os.File) bool {
-	link, err := forklink.Open(socket)
+	link, err := forklink.OpenForkLink(socket)
 	if err != nil {
 		return false
 	}
@@ -44,12 +44,12 @@ func (f *Filler) acceptCloner(socket *os.File) bool {
 	return true
 }
 
-// sharing is the Filler's end of a forklink.Link.
+// sharing is the Filler's end of a forklink.ForkLink.
 type sharing struct {
 	f      *Filler
-	link   forklink.Link
+	link   forklink.ForkLink
 	spaces map[int]*space
-	pages  forklink.Pages // what the forks are to share
+	pages  forklink.ForkPages // what the forks are to share
 }
 
 func (s *sharing) serve() error {
@@ -57,9 +57,9 @@ func (s *sharing) serve() error {
 		p, err := s.link.Receive()
 		switch {
 		case err != nil:
-		case p.Kind == forklink.Userfaultfd:
+		case p.LinkKind == forklink.LinkUserfaultfd:
 			err = s.f.take(p.Pid, p.FD, nil)
-		case p.Kind == forklink.Offer:
+		case p.LinkKind == forklink.LinkOffer:
 			err = s.choose(p.Pages)
 		default:
 			err = s.fill()
@@ -71,7 +71,7 @@ func (s *sharing) serve() error {
 }
 
 // choose finds the offered pages that a fork and its parent get from the same place in the Memory.
-func (s *sharing) choose(offer forklink.Pages) error {
+func (s *sharing) choose(offer forklink.ForkPages) error {
 	room := uint64(mostShared)
 	if s.f.config.Eager {
 		room = math.MaxUint64
@@ -133,13 +133,13 @@ func (s *sharing) fill() error {
 			forks[fork], _ = image.Parted(pages, unfilled)
 		}
 	}
-	if err := s.link.Send(forklink.Shared, s.pages); err != nil {
+	if err := s.link.Send(forklink.LinkShared, s.pages); err != nil {
 		return err
 	}
 	if err := parallel.Each(slices.Collect(maps.Keys(s.pages)), s.fillParent); err != nil {
 		return err
 	}
-	return s.link.Send(forklink.Filled, nil)
+	return s.link.Send(forklink.LinkFilled, nil)
 }
 
 func (s *sharing) fillParent(pid int) error {

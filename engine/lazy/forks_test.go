@@ -26,8 +26,8 @@ func TestForksShareEqualPagesUpToALimit(t *testing.T) {
 			s.spaces[int(pid)] = newSpace(pid, wants{{{end: size}}})
 		}
 		all := []image.Range{{End: size}}
-		err := s.choose(forklink.Pages{1: {2: all, 3: all, 4: all}})
-		if want := (forklink.Pages{1: {2: {{End: end}}, 3: {{Start: pageSize, End: end}}, 4: nil}}); err != nil || !reflect.DeepEqual(s.pages, want) {
+		err := s.choose(forklink.ForkPages{1: {2: all, 3: all, 4: all}})
+		if want := (forklink.ForkPages{1: {2: {{End: end}}, 3: {{Start: pageSize, End: end}}, 4: nil}}); err != nil || !reflect.DeepEqual(s.pages, want) {
 			t.Errorf("eager %v: they share %v, want %v: %v", eager, s.pages, want, err)
 		}
 	}

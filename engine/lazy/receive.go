@@ -153,7 +153,7 @@ func (f *Filler) sendWithLocked(fds []int, packet ...byte) error {
 	if f.engine == nil {
 		return nil
 	}
-	if errors.Is(fdpass.TrySend(f.engine, packet, fds...), unix.EAGAIN) {
+	if errors.Is(fdpass.TrySendFDs(f.engine, packet, fds...), unix.EAGAIN) {
 		return unix.EAGAIN
 	}
 	return nil // any other error means the engine is gone, which serveEngine notices too
@@ -289,7 +289,7 @@ func asUffd(fd int) (*os.File, error) {
 
 // receiveByte reads one byte and the descriptor sent with it, or -1. The protocol sends at most one per packet.
 func receiveByte(c *net.UnixConn) (what byte, fd int, err error) {
-	p, err := fdpass.Receive(c, make([]byte, 1), 1)
+	p, err := fdpass.ReceiveFDs(c, make([]byte, 1), 1)
 	if err == nil && len(p.Data) == 0 {
 		err = io.EOF
 	}

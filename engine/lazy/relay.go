@@ -36,7 +36,7 @@ const (
 	packetCRIU    = 'C' // engine: carries CRIU's connection
 	packetRebuilt = 'R' // engine: the restore is held, and every mapping is at its final address
 	packetRuns    = 'G' // engine: the release has succeeded or failed
-	packetCloner  = 'L' // engine: carries a forklink.Link
+	packetCloner  = 'L' // engine: carries a forklink.ForkLink
 	packetHeld    = 'U' // Filler: carries a userfaultfd to keep open until packetFilled
 	packetVouched = 'V' // Filler: it has every page and has sent every userfaultfd
 	packetFilled  = 'F' // Filler: done; the engine closes the userfaultfds and disconnects
@@ -237,7 +237,7 @@ func (r *Relay) pass(c *net.UnixConn) error {
 	}
 	defer f.Close()
 	fd := int(f.Fd()) // switches the socket to blocking mode, for c too
-	err = fdpass.Send(r.filler, []byte{packetCRIU}, fd)
+	err = fdpass.SendFDs(r.filler, []byte{packetCRIU}, fd)
 	return errors.Join(err, unix.SetNonblock(fd, true))
 }
 

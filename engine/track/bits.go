@@ -39,7 +39,7 @@ func (bitsMethod) attach(_ context.Context, pid int, inTree func(pid int) bool, 
 	if w.pidfd, err = unix.PidfdOpen(pid, 0); err != nil {
 		return nil, fmt.Errorf("open pid %d: %w", pid, err)
 	}
-	if w.events, err = mmwatch.Open(pid); err == nil {
+	if w.events, err = mmwatch.OpenMMWatch(pid); err == nil {
 		w.process, err = openProcess(pid) // after an execve in between, events.Check fails
 	}
 	if err == nil && !inTree(pid) {
@@ -56,7 +56,7 @@ func (bitsMethod) attach(_ context.Context, pid int, inTree func(pid int) bool, 
 type bitsWatch struct {
 	watchState
 	pidfd  int
-	events *mmwatch.Watch
+	events *mmwatch.MMWatch
 	frames *frames
 }
 

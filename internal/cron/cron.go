@@ -12,26 +12,26 @@ import (
 	"drover/internal/wallclock"
 )
 
-// Schedule is a cron expression in a time zone.
-type Schedule struct {
+// Cron is a cron expression in a time zone.
+type Cron struct {
 	Zone *time.Location
 
 	written, fields string // as typed, and as gronx reads them; both without the zone
 	hourly          bool
 }
 
-// Parse reads "MINUTE HOUR DAY MONTH WEEKDAY [ZONE]". The zone may also come first, as CRON_TZ=ZONE or TZ=ZONE. The
+// ParseCron reads "MINUTE HOUR DAY MONTH WEEKDAY [ZONE]". The zone may also come first, as CRON_TZ=ZONE or TZ=ZONE. The
 // default is UTC.
-func Parse(text string) (Schedule, error) {
-	bad := func(problem string) (Schedule, error) {
-		return Schedule{}, errs.New(errs.Invalid, "cron %.100q %s", text, problem).
+func ParseCron(text string) (Cron, error) {
+	bad := func(problem string) (Cron, error) {
+		return Cron{}, errs.New(errs.Invalid, "cron %.100q %s", text, problem).
 			WithNext(`write it as "30 2 * * sat Europe/Paris", which is 02:30 on Saturdays; without a zone it is in UTC`)
 	}
 	words, name := cutZone(strings.Fields(text))
 	if len(words) != 5 {
 		return bad(notFive)
 	}
-	s := Schedule{written: strings.Join(words, " "), hourly: words[1] == "*" || words[1] == "*/1" || words[1] == "0-23"}
+	s := Cron{written: strings.Join(words, " "), hourly: words[1] == "*" || words[1] == "*/1" || words[1] == "0-23"}
 	words[4] = weekdays(words[4])
 	s.fields = strings.Join(words, " ")
 	if !gronx.IsValid(s.fields) {
@@ -100,11 +100,11 @@ func weekday(text string) int {
 }
 
 // String returns the fields followed by the zone.
-func (s Schedule) String() string { return s.written + " " + s.Zone.String() }
+func (s Cron) String() string { return s.written + " " + s.Zone.String() }
 
 // Next returns the first tick after t. A time that the clocks skip ticks when they change, and one that they repeat
 // ticks the first time. A schedule for every hour ticks whenever the clocks match it, and only then.
-func (s Schedule) Next(t time.Time) (time.Time, error) {
+func (s Cron) Next(t time.Time) (time.Time, error) {
 	reading := wallclock.Reading(t, s.Zone)
 	if soon := wallclock.Reading(t.Add(longestChange), s.Zone).Add(-longestChange); s.hourly && soon.Before(reading) {
 		reading = soon // the clocks are about to go back

@@ -14,7 +14,7 @@ import (
 // ticks returns those after from and up to to.
 func ticks(t *testing.T, text string, from, to time.Time) (all []time.Time) {
 	t.Helper()
-	s, err := Parse(text)
+	s, err := ParseCron(text)
 	for err == nil {
 		var next time.Time
 		if next, err = s.Next(from); err == nil && next.After(to) {
@@ -81,7 +81,7 @@ func TestSchedulesOfEarlierReleasesKeepTheirTicks(t *testing.T) {
 		"30 2 * * 0", "0  3 * * 7", "*/20 * * * *", "0 3 1,15 * fri", "0 0 29 2 *", "0 3 * * 7-2", "0 3 * * 5-7", "0 3 * * sun-sat",
 		"0 3 * * mon-fri/2", "0 3 * * 1/2", "0 3 L * *", "0 3 * * 5L", "0 3 * * sat#2", "0 3 15W jan-jun ?",
 	} {
-		s, err := Parse(text)
+		s, err := ParseCron(text)
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
@@ -114,7 +114,7 @@ func TestAScheduleNamesItsZone(t *testing.T) {
 	for text, want := range map[string]string{
 		"0 3 * * 6": "0 3 * * 6 UTC", "TZ=Asia/Tokyo 0 3 * * sat-sun": "0 3 * * sat-sun Asia/Tokyo", "0 3 * * 6 UTC": "0 3 * * 6 UTC",
 	} {
-		if s, err := Parse(text); err != nil || s.String() != want {
+		if s, err := ParseCron(text); err != nil || s.String() != want {
 			t.Errorf("%s is %s, %v", text, s, err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestWhatIsNoScheduleIsRefused(t *testing.T) {
 		"", "@daily", "0 3 * *", "0 3 * * UTC", "0 30 2 * * 6", "0 30 2 * * mon-fri", "0 3 * * 6 Paris", "0 3 * * 6 Local", "TZ= 0 3 * * 6",
 		"0 3 * * 6 ../../etc/passwd", "TZ=UTC 0 3 * * 6 UTC", "0 3 * * 8", "0 3 * * sat-sun/0", "0 3 * * sat-", "61 3 * * *",
 	} {
-		if _, err := Parse(text); err == nil {
+		if _, err := ParseCron(text); err == nil {
 			t.Errorf("%q was taken", text)
 		}
 	}

@@ -24,9 +24,9 @@ const (
 // TooOld returns the error for a peer that cannot take part. speaks is its protocol, which is 0 for the first release.
 func TooOld(peer string, speaks int) *errs.Error {
 	release := "an older release of drover"
-	if number, ok := releases.Speaking(max(speaks, 1)); ok {
+	if number, ok := releases.ReleaseSpeaking(max(speaks, 1)); ok {
 		release = "drover " + number
 	}
 	return errs.New(errs.Unavailable, "%s runs %s, which is too old", peer, release).
-		WithNext("install drover %s there; its services run on meanwhile", releases.Current)
+		WithNext("install drover %s there; its services run on meanwhile", releases.CurrentRelease)
 }

@@ -1,4 +1,4 @@
-// Package releases numbers drover's releases, and reads the versions that their programs report. Start with Current.
+// Package releases numbers drover's releases, and reads the versions that their programs report. Start with CurrentRelease.
 package releases
 
 import (
@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Current is the number of the release that this source becomes. packaging/version reads it from this line.
-const Current = "0.5.0"
+// CurrentRelease is the number of the release that this source becomes. packaging/version reads it from this line.
+const CurrentRelease = "0.5.0"
 
 // Release is an earlier release.
 type Release struct {
@@ -19,17 +19,17 @@ type Release struct {
 	Format int    // its protocol.Current, which is also the newest format of its record
 }
 
-// Earlier lists the releases before Current, oldest first.
-var Earlier = []Release{
+// EarlierReleases lists the releases before CurrentRelease, oldest first.
+var EarlierReleases = []Release{
 	{"0.1.0", "7af9d65", 1},
 	{"0.2.0", "3783d0c", 3},
 	{"0.3.0", "ef5b214", 8},
 	{"0.4.0", "fbe181e", 9},
 }
 
-// At returns the earlier release that was made from a commit.
-func At(commit string) (Release, bool) {
-	for _, r := range Earlier {
+// ReleaseAt returns the earlier release that was made from a commit.
+func ReleaseAt(commit string) (Release, bool) {
+	for _, r := range EarlierReleases {
 		if strings.HasPrefix(commit, r.Commit) {
 			return r, true
 		}
@@ -37,9 +37,9 @@ func At(commit string) (Release, bool) {
 	return Release{}, false
 }
 
-// Speaking returns the number of the earlier release that speaks a protocol.
-func Speaking(protocol int) (number string, ok bool) {
-	for _, r := range Earlier {
+// ReleaseSpeaking returns the number of the earlier release that speaks a protocol.
+func ReleaseSpeaking(protocol int) (number string, ok bool) {
+	for _, r := range EarlierReleases {
 		if r.Format == protocol {
 			return r.Number, true
 		}
@@ -56,9 +56,9 @@ func Version(settings []debug.BuildSetting) string {
 	}
 	at, err := time.Parse(time.RFC3339, vcs["vcs.time"])
 	if err != nil || vcs["vcs.revision"] == "" {
-		return Current
+		return CurrentRelease
 	}
-	version := fmt.Sprintf("%s+%s.g%.7s", Current, at.UTC().Format("20060102.150405"), vcs["vcs.revision"])
+	version := fmt.Sprintf("%s+%s.g%.7s", CurrentRelease, at.UTC().Format("20060102.150405"), vcs["vcs.revision"])
 	if vcs["vcs.modified"] == "true" {
 		version += dirty
 	}
@@ -82,7 +82,7 @@ func Commit(version string) string {
 // Readable returns a reported version for an operator to read. The programs of 0.1.0 and 0.2.0 know only their commits,
 // so it adds their numbers.
 func Readable(version string) string {
-	r, ok := At(Commit(version))
+	r, ok := ReleaseAt(Commit(version))
 	if !ok || strings.HasSuffix(version, dirty) || strings.HasPrefix(version, r.Number) {
 		return version
 	}

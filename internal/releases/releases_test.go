@@ -11,9 +11,9 @@ func TestAPlainBuildHasTheNumberAndItsCommit(t *testing.T) {
 		{Key: "vcs.time", Value: "2026-12-26T09:05:00Z"},
 	}
 	for want, settings := range map[string][]debug.BuildSetting{
-		Current:                               nil,
-		Current + "+20261226.090500.gae23504": commit,
-		Current + "+20261226.090500.gae23504+dirty": append(commit, debug.BuildSetting{Key: "vcs.modified", Value: "true"}),
+		CurrentRelease: nil,
+		CurrentRelease + "+20261226.090500.gae23504":       commit,
+		CurrentRelease + "+20261226.090500.gae23504+dirty": append(commit, debug.BuildSetting{Key: "vcs.modified", Value: "true"}),
 	} {
 		got := Version(settings)
 		if got != want || (Commit(got) == "ae23504") != (settings != nil) {

@@ -18,9 +18,9 @@ type Window struct {
 
 const day = 24 * 60
 
-// Parse reads "[DAYS] HH:MM-HH:MM ZONE". DAYS is as Sat, Sat,Sun or Mon-Fri; without it the window opens every day. An
+// ParseWindow reads "[DAYS] HH:MM-HH:MM ZONE". DAYS is as Sat, Sat,Sun or Mon-Fri; without it the window opens every day. An
 // end before the beginning is on the next day.
-func Parse(text string) (Window, error) {
+func ParseWindow(text string) (Window, error) {
 	w, problem := parse(strings.Fields(text))
 	if problem != "" {
 		return w, errs.New(errs.Invalid, "window %.100q: %s", text, problem).

@@ -17,7 +17,7 @@ func TestAWindowOpensByTheClocksOfItsZone(t *testing.T) {
 		{"Wed,Sat-Mon 00:00-24:00 UTC", "2026-01-04 03:00", "2026-01-04 00:00", "2026-01-05 00:00"},
 		{"1:00-3:00 Asia/Tokyo", "2026-01-01 12:00", "2026-01-01 16:00", "2026-01-01 18:00"},
 	} {
-		w, err := Parse(c[0])
+		w, err := ParseWindow(c[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,7 +33,7 @@ func TestWhatIsNoWindowIsRefused(t *testing.T) {
 		"", "Sat", "Sat 02:00-06:00", "Sam 02:00-06:00 UTC", "Sat 02:00 UTC", "02:00-02:00 UTC", "24:00-01:00 UTC",
 		"02:00-25:00 UTC", "02:00-03:00 Paris", "02:00-03:00 Local", "Sat, 02:00-03:00 UTC",
 	} {
-		if _, err := Parse(text); err == nil {
+		if _, err := ParseWindow(text); err == nil {
 			t.Errorf("%q was taken", text)
 		}
 	}

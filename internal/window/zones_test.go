@@ -24,7 +24,7 @@ func TestAWindowFollowsTheClocksOfEveryZoneForTenYears(t *testing.T) {
 				for _, length := range []int{15, 30, 60, 210, 270, day - 30} {
 					from, to := change+shift, change+shift+length
 					text := fmt.Sprintf("%s %s-%s", time.Unix(int64(from)*60, 0).UTC().Weekday(), clock(from), clock(to))
-					w, err := Parse(text + " UTC")
+					w, err := ParseWindow(text + " UTC")
 					w.zone, text = zone.Location, text+" "+zone.String() // loading it each time is slow
 					first, n := longestRun(readings, from, to)
 					opens, closes := w.Next(start)

@@ -77,7 +77,7 @@ var ways = map[string]func(*waiting){
 		w.finish(h)
 	},
 	"pulses of the freezer": func(w *waiting) {
-		freeze := resume.New(startInjector, w.log).Watching()
+		freeze := resume.NewResumer(startInjector, w.log).Watching()
 		defer freeze.Close()
 		for signal := w.signal; !w.timedOut(); signal = func() {} {
 			freeze.Begin()

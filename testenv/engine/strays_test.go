@@ -39,7 +39,7 @@ func startCommand(t *testing.T, cmd *exec.Cmd) engine.Tree {
 // userfaultfdsOf lists those that a tree's processes have.
 func userfaultfdsOf(tree engine.Tree) (paths []string) {
 	for d := range proc.Descriptors(proc.InCgroup(tree.Cgroup)...) {
-		if d.Target() == injected.Link {
+		if d.Target() == injected.UserfaultfdLink {
 			paths = append(paths, d.Path())
 		}
 	}

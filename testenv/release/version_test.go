@@ -25,16 +25,16 @@ func sh(t *testing.T, dir, script string) string {
 }
 
 func TestEveryReleaseHasItsNumberAndFormat(t *testing.T) {
-	if len(Commits) != len(releases.Earlier) {
-		t.Fatalf("%d releases have a commit here, and %d a number in internal/releases", len(Commits), len(releases.Earlier))
+	if len(Commits) != len(releases.EarlierReleases) {
+		t.Fatalf("%d releases have a commit here, and %d a number in internal/releases", len(Commits), len(releases.EarlierReleases))
 	}
-	for i, r := range releases.Earlier {
+	for i, r := range releases.EarlierReleases {
 		if !strings.HasPrefix(Commits[i], r.Commit) {
 			t.Errorf("%s is %s, not %s", r.Number, Commits[i], r.Commit)
 		}
-		next := releases.Current
-		if i+1 < len(releases.Earlier) {
-			next = releases.Earlier[i+1].Number
+		next := releases.CurrentRelease
+		if i+1 < len(releases.EarlierReleases) {
+			next = releases.EarlierReleases[i+1].Number
 		}
 		sh(t, ".", "dpkg --compare-versions "+r.Number+" lt "+next)
 		if i > 0 { // the first release has no such constant
@@ -59,11 +59,11 @@ func TestThePackagesOfLaterCommitsAreUpgrades(t *testing.T) {
 	if err := os.CopyFS(dir, tree); err != nil {
 		t.Fatal(err)
 	}
-	if got := sh(t, dir, "packaging/version"); got != releases.Current {
+	if got := sh(t, dir, "packaging/version"); got != releases.CurrentRelease {
 		t.Errorf("an unpacked archive has the version %s", got)
 	}
 	sh(t, dir, "git init -q; git add .")
-	form := regexp.MustCompile(`^` + regexp.QuoteMeta(releases.Current) + `\+\d{8}\.\d{6}\.g[0-9a-f]{7}$`)
+	form := regexp.MustCompile(`^` + regexp.QuoteMeta(releases.CurrentRelease) + `\+\d{8}\.\d{6}\.g[0-9a-f]{7}$`)
 	before := "0.0.0+20261226.055940.g3783d0c" // the package of 0.2.0
 	// A rebase gives commits one time, and a clock may be wrong.
 	for _, seconds := range []int{0, 0, 0, 0, -3600, 86400} {

@@ -69,7 +69,7 @@ func BenchmarkHookedFaultsEmulated(b *testing.B) {
 		return float64(time.Since(began)) / pages
 	}
 	sample.Print("plain", "instructions", perFault())
-	fixture.Check(b, mmwatch.Probe()) // the programs stay
+	fixture.Check(b, mmwatch.ProbeMMWatch()) // the programs stay
 	runtime.GC()
 	sample.Print("hooked", "instructions", perFault())
 }

@@ -44,7 +44,7 @@ func newBlocks(t *testing.T) blocks {
 func (m blocks) at(offset uint64) uint64 { return uint64(uintptr(unsafe.Pointer(&m[0]))) + offset }
 
 // expect takes the events, and compares those that begin in m with the ranges in want, which are relative to m.
-func (m blocks) expect(t *testing.T, w *mmwatch.Watch, want ...image.Range) {
+func (m blocks) expect(t *testing.T, w *mmwatch.MMWatch, want ...image.Range) {
 	t.Helper()
 	var got []image.Range
 	ranges, _ := w.Take()
@@ -58,9 +58,9 @@ func (m blocks) expect(t *testing.T, w *mmwatch.Watch, want ...image.Range) {
 	}
 }
 
-func watchOf(t *testing.T, pid int) *mmwatch.Watch {
+func watchOf(t *testing.T, pid int) *mmwatch.MMWatch {
 	t.Helper()
-	w, err := mmwatch.Open(pid)
+	w, err := mmwatch.OpenMMWatch(pid)
 	fixture.Check(t, err)
 	t.Cleanup(w.Close)
 	return w
@@ -134,7 +134,7 @@ func bitsThatSomebodyElseClearsMakeTheRangesIncomplete(t *testing.T) {
 	if _, complete := w.Take(); complete {
 		t.Error("it has not noticed")
 	}
-	for _, w := range []*mmwatch.Watch{w, beside} {
+	for _, w := range []*mmwatch.MMWatch{w, beside} {
 		if _, complete := w.Take(); !complete {
 			t.Error("the ranges are still incomplete, or those of another process are")
 		}
@@ -155,7 +155,7 @@ func moreEventsThanFitMakeTheRangesIncomplete(t *testing.T) {
 func anAddressSpaceHasOneWatchUntilItIsReplaced(t *testing.T) {
 	pid, execute := sleeper(t)
 	w := watchOf(t, pid)
-	if _, err := mmwatch.Open(pid); !errors.Is(err, mmwatch.ErrBusy) {
+	if _, err := mmwatch.OpenMMWatch(pid); !errors.Is(err, mmwatch.ErrBusy) {
 		t.Errorf("a second watch: %v", err)
 	}
 	fixture.Check(t, w.Check())

@@ -36,14 +36,14 @@ func init() {
 	if os.Getenv(probesEnv) == "" {
 		return
 	}
-	var w *mmwatch.Watch
+	var w *mmwatch.MMWatch
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		if w != nil {
 			w.Close()
 		}
-		err := mmwatch.Probe()
+		err := mmwatch.ProbeMMWatch()
 		if err == nil {
-			w, err = mmwatch.Open(os.Getpid())
+			w, err = mmwatch.OpenMMWatch(os.Getpid())
 		}
 		switch {
 		case errors.Is(err, mmwatch.ErrNested):
@@ -148,7 +148,7 @@ func aNamespaceThatCannotEndHoldsUpNoWatch(t *testing.T) {
 // withAnAnchorAWatchEndsWithItsPidNamespace is a test host's power cut. Another namespace holds up all grace periods
 // meanwhile, so any wait for one would show.
 func withAnAnchorAWatchEndsWithItsPidNamespace(t *testing.T) {
-	fixture.Check(t, mmwatch.Anchor())
+	fixture.Check(t, mmwatch.MMAnchor())
 	stuckNamespace(t)
 	prober(t, true)("<nil>")
 }

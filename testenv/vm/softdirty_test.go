@@ -80,7 +80,7 @@ func drawPrograms(t *testing.T, tracker string, programs int) {
 		}
 		keepsPrograms, _ := sleeper(t) // loading them for each tracker would take most of the time
 		watchOf(t, keepsPrograms)
-		fixture.Check(t, mmwatch.Probe())
+		fixture.Check(t, mmwatch.ProbeMMWatch())
 		t.Run("events", eventsAreNoted)
 		open = func(tree engine.Tree) track.Exact {
 			exact, _ := track.AsExact(track.NewSoftDirty(tree))

@@ -20,8 +20,8 @@ type Directory struct {
 	told, usual, spare []string
 }
 
-// NewDirectory returns a directory of the configured addresses, in an order derived from host.
-func NewDirectory(host string, configured []string) *Directory {
+// newDirectory returns a directory of the configured addresses, in an order derived from host.
+func newDirectory(host string, configured []string) *Directory {
 	d := &Directory{host: host, configured: configured}
 	d.usual = d.ranked(configured)
 	return d

@@ -19,7 +19,7 @@ func TestADirectoryFollowsTheLeaderAndKeepsWhatIsConfigured(t *testing.T) {
 		{"one moves and comes back", "a b", []string{"a b", "a B", "a b"}, "a b", ""},
 		{"the only configured one is removed", "a", []string{"a b", "b"}, "b", "a"},
 	} {
-		d := NewDirectory("alpha", strings.Fields(c.configured))
+		d := newDirectory("alpha", strings.Fields(c.configured))
 		for _, told := range c.told {
 			d.Learn(strings.Fields(told))
 		}
@@ -31,7 +31,7 @@ func TestADirectoryFollowsTheLeaderAndKeepsWhatIsConfigured(t *testing.T) {
 }
 
 func TestSpareAddressesComeFirstOnceOneHasAnswered(t *testing.T) {
-	d := NewDirectory("alpha", []string{"old"})
+	d := newDirectory("alpha", []string{"old"})
 	d.Learn([]string{"a", "b"})
 	if got := d.inTurn("b"); !slices.Equal(got, []string{"b", "a", "old"}) {
 		t.Errorf("it tries %v", got)

@@ -14,8 +14,8 @@ import (
 
 const (
 	beatEvery = time.Second
-	// BeatTimeout is how long one coordinator has to answer a heartbeat.
-	BeatTimeout = 3 * time.Second
+	// beatTimeout is how long one coordinator has to answer a heartbeat.
+	beatTimeout = 3 * time.Second
 	// maxBackOff caps the extra delay after failed heartbeats. A new leader considers a host silent after five seconds.
 	maxBackOff = time.Second
 	// A host that has switched away from its preferred coordinator retries it on one beat in homeEvery, with the
@@ -58,7 +58,7 @@ func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.Heartbeat
 			return reply, asked, nil
 		}
 	}
-	err = h.To.Call(ctx, func(c api.Coordinator) error { return try(c, BeatTimeout) })
+	err = h.To.Call(ctx, func(c api.Coordinator) error { return try(c, beatTimeout) })
 	return reply, asked, err
 }
 
@@ -89,9 +89,9 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 	return reply, err
 }
 
-// Pace calls beat at once and then every second, until ctx is done. After failures it adds a growing random delay.
+// HeartPace calls beat at once and then every second, until ctx is done. After failures it adds a growing random delay.
 // After a late answer it keeps its phase within the second, so that hosts do not synchronise.
-func Pace(ctx context.Context, beat func() error) {
+func HeartPace(ctx context.Context, beat func() error) {
 	var backOff time.Duration
 	for ctx.Err() == nil {
 		began := time.Now()

@@ -21,9 +21,9 @@ type Coordinators struct {
 	last      atomic.Value // the address that answered last
 }
 
-// New returns the coordinators at these addresses, in an order derived from host.
-func New(host string, addresses []string, client func(address string) api.Coordinator) *Coordinators {
-	return NewDirectory(host, addresses).Connect(client)
+// NewUplink returns the coordinators at these addresses, in an order derived from host.
+func NewUplink(host string, addresses []string, client func(address string) api.Coordinator) *Coordinators {
+	return newDirectory(host, addresses).Connect(client)
 }
 
 // Connect returns the coordinators at the directory's addresses, present and future.

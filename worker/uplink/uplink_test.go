@@ -42,14 +42,14 @@ func (c *coordinator) Pulse(_ context.Context, p api.Pulse) (api.PulseReply, err
 // three returns a heart, and its coordinators in its order.
 func three() (*Heart, []*coordinator) {
 	h, all := &Heart{}, []*coordinator{{}, {}, {}}
-	h.To = New("alpha", []string{"a", "b", "c"}, func(a string) api.Coordinator { return all[slices.Index(h.To.directory.Usual(), a)] })
+	h.To = NewUplink("alpha", []string{"a", "b", "c"}, func(a string) api.Coordinator { return all[slices.Index(h.To.directory.Usual(), a)] })
 	return h, all
 }
 
 func TestHostsAreSpreadOverTheCoordinators(t *testing.T) {
 	orders := map[string]int{}
 	for i := range 1200 {
-		orders[fmt.Sprint(New(fmt.Sprint("h-", i), []string{"a", "b", "c"}, nil).inTurn())]++
+		orders[fmt.Sprint(NewUplink(fmt.Sprint("h-", i), []string{"a", "b", "c"}, nil).inTurn())]++
 	}
 	for order, n := range orders {
 		if len(orders) != 6 || n < 150 {
@@ -105,7 +105,7 @@ func TestBeatsThatFailComeLessOftenAndApart(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		gaps, last := map[time.Duration]bool{}, time.Now().Add(-beatEvery)
-		Pace(ctx, func() error {
+		HeartPace(ctx, func() error {
 			if gap := time.Since(last); gap < beatEvery || gap > beatEvery+maxBackOff {
 				t.Errorf("a gap of %s", gap)
 			}

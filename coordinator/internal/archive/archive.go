@@ -37,8 +37,8 @@ type Archive struct {
 	fetches sync.Map // api.Fetching, by workload
 }
 
-// New returns the Archive for a new leadership term.
-func New(n *base.Node, f *fleet.Fleet, pr *protection.Protector) *Archive {
+// NewArchive returns the Archive for a new leadership term.
+func NewArchive(n *base.Node, f *fleet.Fleet, pr *protection.Protector) *Archive {
 	return &Archive{node: n, fleet: f, protection: pr}
 }
 

@@ -38,8 +38,8 @@ type Backups struct {
 	substitutes []string
 }
 
-// New returns the Backups for a new leadership term. founding is the recovery key for a record that has none, or "".
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, founding recoverykey.Public) *Backups {
+// NewBackups returns the Backups for a new leadership term. founding is the recovery key for a record that has none, or "".
+func NewBackups(n *base.Node, mb *members.Members, f *fleet.Fleet, founding recoverykey.Public) *Backups {
 	return &Backups{node: n, members: mb, fleet: f, founding: founding, hosts: map[string]progress{}}
 }
 

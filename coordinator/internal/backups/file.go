@@ -90,8 +90,8 @@ func (b Backup) Encode() ([]byte, error) {
 	return out.Bytes(), errs.WrapAs(errs.Failed, err, "encode the backup")
 }
 
-// Decode reads a backup. It refuses one in which any byte is changed or missing.
-func Decode(r io.Reader, key recoverykey.Key) (b Backup, err error) {
+// DecodeBackup reads a backup. It refuses one in which any byte is changed or missing.
+func DecodeBackup(r io.Reader, key recoverykey.Key) (b Backup, err error) {
 	plain, err := key.Decrypt(r)
 	if err != nil {
 		return b, err

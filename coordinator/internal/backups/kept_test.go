@@ -20,7 +20,7 @@ func TestTheBackupsOfEveryReleaseOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		b, err := Decode(f, key)
+		b, err := DecodeBackup(f, key)
 		if err != nil {
 			t.Fatal(err)
 		}

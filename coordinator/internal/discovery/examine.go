@@ -149,7 +149,7 @@ func (d *Discovery) checkTargets(ctx context.Context, host string, names []strin
 	for _, t := range trees {
 		inventories[t.Spec.Name] = t.Inventory
 	}
-	ranks := sets.Ranks(inventories)
+	ranks := sets.SetRanks(inventories)
 	prediction, err := d.moves.PredictDrain(ctx, host, trees, adopted)
 	for _, t := range trees {
 		s := byName[t.Spec.Name]

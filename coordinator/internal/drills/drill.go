@@ -41,8 +41,8 @@ type Drills struct {
 	orders       orders // for trials
 }
 
-// New returns the Drills for a new leadership term.
-func New(
+// NewDrills returns the Drills for a new leadership term.
+func NewDrills(
 	n *base.Node, f *fleet.Fleet, v *status.Status, pr *protection.Protector, rc *recovery.Recovery,
 ) *Drills {
 	return &Drills{node: n, fleet: f, status: v, protection: pr, recovery: rc}
@@ -214,7 +214,7 @@ func (d *drill) runStages(ctx context.Context, workloads []record.Workload) {
 // together drills workloads in parallel, as far as hosts have capacity, and waits for all. Their results start at index
 // first. stage is nil unless they are part of a site.
 func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, stage *api.Group) {
-	var members []member
+	var members []drillMember
 	for i, w := range workloads {
 		probing := d.req.Probing
 		if stage != nil {
@@ -222,14 +222,14 @@ func (d *drill) together(ctx context.Context, first int, workloads []record.Work
 		} else if d.req.Host == "" && !slices.Contains(d.req.Workloads, w.Name) { // it has come with its set
 			probing.Probes = nil
 		}
-		members = append(members, member{w, first + i, lifecycle.ProbingOf(w, probing)})
+		members = append(members, drillMember{w, first + i, lifecycle.ProbingOf(w, probing)})
 		d.say(first+i, d.result(first+i))
 	}
 	d.sideBySide(ctx, d.bySet(ctx, members), stage)
 }
 
 // sideBySide drills sets in parallel, and waits for all.
-func (d *drill) sideBySide(ctx context.Context, sets [][]member, stage *api.Group) {
+func (d *drill) sideBySide(ctx context.Context, sets [][]drillMember, stage *api.Group) {
 	var work sync.WaitGroup
 	for _, set := range sets {
 		work.Go(func() {
@@ -292,7 +292,7 @@ func (d *drill) say(i int, r api.DrillResult) {
 }
 
 // awaitPoint chooses a workload's point. It waits hostWithin for hosts that do not answer, whose workers may be restarting.
-func (d *drill) awaitPoint(ctx context.Context, m member) (api.Point, error) {
+func (d *drill) awaitPoint(ctx context.Context, m drillMember) (api.Point, error) {
 	r := d.result(m.index)
 	for since := time.Now(); ; {
 		point, err := d.choose(ctx, m.Workload, d.req.To)

@@ -86,7 +86,7 @@ func (ds *Drills) rehearse(
 }
 
 // rehearseSet adds the next start to the reports of a set's drill, unless that has failed.
-func (d *drill) rehearseSet(ctx context.Context, set []member, host string, reports []workerapi.DrillReport) error {
+func (d *drill) rehearseSet(ctx context.Context, set []drillMember, host string, reports []workerapi.DrillReport) error {
 	if slices.ContainsFunc(reports, func(r workerapi.DrillReport) bool { return r.Error != "" }) || d.node.Level() <= protocol.Previous {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// member is a workload of a drill.
-type member struct {
+// drillMember is a workload of a drill.
+type drillMember struct {
 	record.Workload
 	index   int // of its result
 	probing api.Probing
@@ -45,13 +45,13 @@ func (ds *Drills) withSets(named []record.Workload) []record.Workload {
 }
 
 // bySet groups the workloads that are drilled together, and leaves out those that are skipped. A lone one is a set of one.
-func (d *drill) bySet(ctx context.Context, all []member) (sets [][]member) {
-	named := map[[2]string][]member{} // by name and host
+func (d *drill) bySet(ctx context.Context, all []drillMember) (sets [][]drillMember) {
+	named := map[[2]string][]drillMember{} // by name and host
 	for _, m := range all {
 		switch {
 		case d.result(m.index).State.Ended():
 		case m.SetName() == "" || d.hasFilesOnly(ctx, m.Workload):
-			sets = append(sets, []member{m})
+			sets = append(sets, []drillMember{m})
 		default:
 			key := [2]string{m.SetName(), m.Owner}
 			named[key] = append(named[key], m)
@@ -63,7 +63,7 @@ func (d *drill) bySet(ctx context.Context, all []member) (sets [][]member) {
 // set drills the members of a set, and stores their reports in their results. It chooses the first one's point as a
 // recovery would, waits for capacity on its host, and has all restored there. If that host has no point to use by then, it
 // chooses again.
-func (d *drill) set(ctx context.Context, set []member) error {
+func (d *drill) set(ctx context.Context, set []drillMember) error {
 	for tries := 1; ; tries++ {
 		point, err := d.awaitPoint(ctx, set[0])
 		if err != nil {
@@ -77,7 +77,7 @@ func (d *drill) set(ctx context.Context, set []member) error {
 }
 
 // at drills a set on the host of its first member's point.
-func (d *drill) at(ctx context.Context, set []member, first api.Point) error {
+func (d *drill) at(ctx context.Context, set []drillMember, first api.Point) error {
 	need := d.recovery.PointNeed(set[0].Workload, first)
 	for _, m := range set[1:] {
 		point, err := d.choose(ctx, m.Workload, first.Host)
@@ -111,7 +111,7 @@ func (d *drill) at(ctx context.Context, set []member, first api.Point) error {
 }
 
 // store puts a member's host and report into its result, without telling the caller.
-func (d *drill) store(m member, host string, report workerapi.DrillReport) {
+func (d *drill) store(m drillMember, host string, report workerapi.DrillReport) {
 	report.Workload, report.Host = m.Name, host
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -120,7 +120,7 @@ func (d *drill) store(m member, host string, report workerapi.DrillReport) {
 
 // restore tells a host to drill a set, and returns a report for each member. If a newer point replaces a chosen one before
 // the host has begun, restore tries again with the newer point.
-func (d *drill) restore(ctx context.Context, set []member, host string) ([]workerapi.DrillReport, error) {
+func (d *drill) restore(ctx context.Context, set []drillMember, host string) ([]workerapi.DrillReport, error) {
 	limit := restoreIn
 	for _, m := range set {
 		limit += m.probing.Within
@@ -150,7 +150,7 @@ func (d *drill) restore(ctx context.Context, set []member, host string) ([]worke
 }
 
 // requestsFor chooses the members' points on a host, and returns the requests for their drill.
-func (d *drill) requestsFor(ctx context.Context, set []member, host string) (all []workerapi.MemberDrill, _ error) {
+func (d *drill) requestsFor(ctx context.Context, set []drillMember, host string) (all []workerapi.MemberDrill, _ error) {
 	for _, m := range set {
 		point, err := d.choose(ctx, m.Workload, host)
 		if err != nil {

@@ -1,5 +1,5 @@
 // Package execs admits `drover exec` and `drover cp` on the leader: it records each in the audit trail, and connects it
-// with the workload's owner. It keeps no state, so an open command outlasts an election. Start with Open.
+// with the workload's owner. It keeps no state, so an open command outlasts an election. Start with OpenExec.
 package execs
 
 import (
@@ -12,9 +12,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Open starts a command or a copy in a workload, and returns its stream. Nothing starts unless the audit entry was
+// OpenExec starts a command or a copy in a workload, and returns its stream. Nothing starts unless the audit entry was
 // recorded.
-func Open(ctx context.Context, n *base.Node, f *fleet.Fleet, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
+func OpenExec(ctx context.Context, n *base.Node, f *fleet.Fleet, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
 	w, err := n.Workload(name)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (hl *Health) Explain(ctx context.Context, name string) (_ api.Explanation, 
 		api.KindMaintenance: e.maintenance, api.KindGroup: e.group, api.KindCoordinator: e.coordinator,
 		api.KindCluster: e.cluster, api.KindSet: e.set,
 	}[e.out.Kind](ctx, e.out.Name)
-	hl.node.Read(func(s *record.State) { e.causes = overview.JoinCauses(s, e.causes) })
+	hl.node.Read(func(s *record.State) { e.causes = overview.joinCauses(s, e.causes) })
 	listed := map[string]int{} // by code
 	for _, c := range e.causes {
 		if listed[c.Code] == causesOfACode {
@@ -132,7 +132,7 @@ func (e *explainer) outstanding(match func(*record.State, string) bool, f func(a
 	e.node.Read(func(s *record.State) {
 		for name, p := range s.Plans {
 			for i := 0; p.State != api.PlanDone && i < len(p.Items); i++ {
-				if match(s, p.Items[i].Workload) && overview.Outstanding(s, &p, &p.Items[i], e.now) {
+				if match(s, p.Items[i].Workload) && overview.outstanding(s, &p, &p.Items[i], e.now) {
 					plans[name], items[name] = p, append(items[name], i)
 				}
 			}
@@ -158,7 +158,7 @@ func (e *explainer) workload(ctx context.Context, name string) (string, error) {
 	e.add(api.KindWorkload, name, w.Reasons...)
 	if set := w.Labels[api.SetLabel]; set != "" {
 		e.node.Read(func(s *record.State) {
-			for _, p := range slices.Concat(overview.SetsApart(s), overview.AddressesDown(s), sets.PartlyProtected(s)) {
+			for _, p := range slices.Concat(overview.setsApart(s), overview.addressesDown(s), sets.PartlyProtected(s)) {
 				if s.Workloads[p.Name].Labels[api.SetLabel] == set {
 					e.add(p.Kind, p.Name, p.Reason)
 				}

@@ -31,7 +31,7 @@ func (hl *Health) problems() ([]api.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(overview.ClusterProblems(cluster, fleet.Time), fleet.Problems...), nil
+	return append(overview.clusterProblems(cluster, fleet.Time), fleet.Problems...), nil
 }
 
 // Mute mutes the current problems that have the request's reason code, or ends the mute of that code.

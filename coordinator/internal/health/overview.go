@@ -140,5 +140,5 @@ func (hl *Health) surveyFleet() *overview.Fleet {
 	if len(s.Record.Groups) > 0 {
 		s.Groups, _ = hl.status.Groups(hl.fleet.Lead)
 	}
-	return overview.New(s)
+	return overview.newFleet(s)
 }

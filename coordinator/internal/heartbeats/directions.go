@@ -47,7 +47,7 @@ func (d *directions) since(answered time.Time) []string {
 }
 
 // Run tells the hosts where the coordinators are, until ctx is done.
-func (rc *Receiver) Run(ctx context.Context) {
+func (rc *HeartbeatReceiver) Run(ctx context.Context) {
 	base.RunAll(ctx, rc.directSilent, func(ctx context.Context) {
 		for wait.Sleep(ctx, time.Second) {
 			rc.directions.publish(rc.members.Addresses())
@@ -56,7 +56,7 @@ func (rc *Receiver) Run(ctx context.Context) {
 }
 
 // directSilent tells silent hosts where the coordinators are, until ctx is done. They may know only old addresses.
-func (rc *Receiver) directSilent(ctx context.Context) {
+func (rc *HeartbeatReceiver) directSilent(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, directEvery) {
 		silent := rc.silentHosts()
 		if len(silent) == 0 {
@@ -81,7 +81,7 @@ func (rc *Receiver) directSilent(ctx context.Context) {
 	}
 }
 
-func (rc *Receiver) silentHosts() (silent []record.Host) {
+func (rc *HeartbeatReceiver) silentHosts() (silent []record.Host) {
 	now := time.Now()
 	rc.node.Read(func(s *record.State) {
 		for name, h := range s.Hosts {

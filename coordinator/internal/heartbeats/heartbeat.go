@@ -1,5 +1,5 @@
-// Package heartbeats answers the hosts' heartbeats and pulses. The leader's Receiver passes each on to the parts that it
-// concerns, and replies with what the record expects of the host. A follower's Relay forwards them. Start with Receiver.
+// Package heartbeats answers the hosts' heartbeats and pulses. The leader's HeartbeatReceiver passes each on to the parts that it
+// concerns, and replies with what the record expects of the host. A follower's HeartbeatRelay forwards them. Start with HeartbeatReceiver.
 package heartbeats
 
 import (
@@ -22,12 +22,12 @@ import (
 	"drover/transfer/link"
 )
 
-// Receiver processes the hosts' heartbeats for a leader.
-type Receiver struct {
+// HeartbeatReceiver processes the hosts' heartbeats for a leader.
+type HeartbeatReceiver struct {
 	node      *base.Node
 	members   *members.Members
 	fleet     *fleet.Fleet
-	lifecycle *lifecycle.Lifecycle
+	lifecycle *lifecycle.Services
 	updates   lifecycle.UpdateFinisher
 	moves     *moves.Moves
 
@@ -35,15 +35,15 @@ type Receiver struct {
 	directions directions
 }
 
-// New returns the Receiver for a new leadership term.
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, l *lifecycle.Lifecycle, mv *moves.Moves) *Receiver {
-	rc := &Receiver{node: n, members: mb, fleet: f, lifecycle: l, updates: lifecycle.NewUpdateFinisher(l), moves: mv}
+// newHeartbeatReceiver returns the HeartbeatReceiver for a new leadership term.
+func newHeartbeatReceiver(n *base.Node, mb *members.Members, f *fleet.Fleet, l *lifecycle.Services, mv *moves.Moves) *HeartbeatReceiver {
+	rc := &HeartbeatReceiver{node: n, members: mb, fleet: f, lifecycle: l, updates: lifecycle.NewUpdateFinisher(l), moves: mv}
 	rc.directions.publish(mb.Addresses())
 	return rc
 }
 
 // Heartbeat records a worker's report and returns what the record expects of it.
-func (rc *Receiver) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.HeartbeatReply, error) {
+func (rc *HeartbeatReceiver) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.HeartbeatReply, error) {
 	if p, _ := link.PeerFrom(ctx); p != pki.Worker(hb.Facts.Name) {
 		return api.HeartbeatReply{}, errs.New(errs.Forbidden, "%s cannot speak for host %s", p, hb.Facts.Name)
 	}
@@ -58,7 +58,7 @@ func (rc *Receiver) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.Heartb
 }
 
 // hearPulse is like Heartbeat, for a pulse. It never blocks, because other hosts' pulses are queued behind it.
-func (rc *Receiver) hearPulse(host string, p api.Pulse) (api.PulseReply, error) {
+func (rc *HeartbeatReceiver) hearPulse(host string, p api.Pulse) (api.PulseReply, error) {
 	last := rc.fleet.Report(host)
 	if p.Base != 0 && p.Base != last.Pulse {
 		return api.PulseReply{Again: true}, nil
@@ -86,7 +86,7 @@ func (rc *Receiver) hearPulse(host string, p api.Pulse) (api.PulseReply, error) 
 
 // HearHost processes a validated heartbeat. news are the changes to record. They include a tree's exit or a new address
 // only if the reporting worker is settled (see fleet.Hear).
-func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.HeartbeatReply, news []record.Change, err error) {
+func (rc *HeartbeatReceiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.HeartbeatReply, news []record.Change, err error) {
 	name, now := hb.Facts.Name, time.Now()
 	host, err := rc.node.Host(name)
 	if err != nil {

@@ -27,16 +27,16 @@ const (
 	HoldFor = 2500 * time.Millisecond
 )
 
-// Relay takes the pulses of the hosts that are connected to this coordinator, whether it leads or not.
-type Relay struct {
+// HeartbeatRelay takes the pulses of the hosts that are connected to this coordinator, whether it leads or not.
+type HeartbeatRelay struct {
 	node   *base.Node
-	leader func() *Receiver // nil unless this coordinator leads
-	queue  chan relayed     // the pulses to forward
+	leader func() *HeartbeatReceiver // nil unless this coordinator leads
+	queue  chan relayed              // the pulses to forward
 }
 
-// NewRelay returns the Relay of a coordinator.
-func NewRelay(n *base.Node, leader func() *Receiver) *Relay {
-	return &Relay{node: n, leader: leader, queue: make(chan relayed)}
+// NewRelay returns the HeartbeatRelay of a coordinator.
+func NewRelay(n *base.Node, leader func() *HeartbeatReceiver) *HeartbeatRelay {
+	return &HeartbeatRelay{node: n, leader: leader, queue: make(chan relayed)}
 }
 
 // relayed is one host's pulse in a batch.
@@ -64,7 +64,7 @@ func answerOf(reply api.PulseReply, err error) relayAnswer {
 }
 
 // Pulse handles a worker's pulse, or forwards it to the leader.
-func (rl *Relay) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, error) {
+func (rl *HeartbeatRelay) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, error) {
 	from, _ := link.PeerFrom(ctx)
 	if l := rl.leader(); l != nil {
 		return l.hearPulse(from.Name, p)
@@ -96,7 +96,7 @@ func (rl *Relay) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, error)
 }
 
 // send puts a pulse into the next batch, and waits for its answer.
-func (rl *Relay) send(r relayed) relayAnswer {
+func (rl *HeartbeatRelay) send(r relayed) relayAnswer {
 	queue := rl.queue
 	if len(r.Pulse) > batchBytes {
 		rl.sendBatch(r.ctx, []relayed{r})
@@ -115,7 +115,7 @@ func (rl *Relay) send(r relayed) relayAnswer {
 }
 
 // Run sends batches until ctx is done.
-func (rl *Relay) Run(ctx context.Context) error {
+func (rl *HeartbeatRelay) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -131,7 +131,7 @@ func (rl *Relay) Run(ctx context.Context) error {
 }
 
 // gather returns first and the pulses that wait behind it.
-func (rl *Relay) gather(first relayed) (batch []relayed, full bool) {
+func (rl *HeartbeatRelay) gather(first relayed) (batch []relayed, full bool) {
 	batch = []relayed{first}
 	for size := len(first.Pulse); size < batchBytes; {
 		select {
@@ -145,7 +145,7 @@ func (rl *Relay) gather(first relayed) (batch []relayed, full bool) {
 }
 
 // sendBatch gives every pulse of a batch an answer. It waits for a leader only until the leadership changes.
-func (rl *Relay) sendBatch(ctx context.Context, batch []relayed) {
+func (rl *HeartbeatRelay) sendBatch(ctx context.Context, batch []relayed) {
 	ctx, cancel := context.WithTimeout(ctx, HoldFor)
 	defer cancel()
 	var answers []relayAnswer
@@ -169,7 +169,7 @@ func (rl *Relay) sendBatch(ctx context.Context, batch []relayed) {
 }
 
 // ServeRelay answers another coordinator's batch.
-func (rl *Relay) ServeRelay(w http.ResponseWriter, r *http.Request, caller pki.Principal) {
+func (rl *HeartbeatRelay) ServeRelay(w http.ResponseWriter, r *http.Request, caller pki.Principal) {
 	if caller.Role != pki.RoleCoordinator {
 		rpc.WriteError(w, errs.New(errs.Forbidden, "%s may not ask for %s: it takes a caller of the role coordinator", caller, RelayPath))
 		return

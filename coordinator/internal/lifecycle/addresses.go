@@ -14,7 +14,7 @@ func addressClaim(addr netip.Addr) string { return "address " + addr.String() }
 // ClaimAddress claims the address of a workload that is about to start, until release is called. It refuses an address
 // that another living workload has, and what record.State.MayRoute refuses. The record does not know the addresses of
 // machines; the workload's host checks those on its network.
-func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error) {
+func (l *Services) ClaimAddress(spec workload.Spec) (release func(), err error) {
 	address, err := netip.ParsePrefix(spec.Address)
 	if err != nil { // it has none
 		return func() {}, nil //nolint:nilerr // the spec is valid
@@ -31,7 +31,7 @@ func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error)
 }
 
 // mayHave fails if a spec's address, network or published ports are not to be had.
-func (l *Lifecycle) mayHave(spec workload.Spec) (err error) {
+func (l *Services) mayHave(spec workload.Spec) (err error) {
 	own, _ := netip.ParsePrefix(spec.Address) // it may have none
 	l.node.Read(func(s *record.State) {
 		if err = s.MayRoute(spec); err != nil {
@@ -48,7 +48,7 @@ func (l *Lifecycle) mayHave(spec workload.Spec) (err error) {
 
 // giveAddress is like ClaimAddress. If the spec names a cluster network but no address, it first assigns the lowest
 // free address of the network.
-func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error) {
+func (l *Services) giveAddress(spec *workload.Spec) (release func(), err error) {
 	if spec.Network == "" || spec.Address != "" {
 		return l.ClaimAddress(*spec)
 	}

@@ -11,7 +11,7 @@ const startIsWatched = 6 * time.Second
 
 // Starting claims a workload for an order that starts, changes or removes it. Two concurrent orders would mistake each
 // other's outcome for their own. It waits for a start that nobody has ordered, as after a boot.
-func (l *Lifecycle) Starting(name string) (release func(), err error) {
+func (l *Services) Starting(name string) (release func(), err error) {
 	l.starts.AwaitBackground(name, startIsWatched)
 	release, free := l.starts.Take(name)
 	if !free {
@@ -22,7 +22,7 @@ func (l *Lifecycle) Starting(name string) (release func(), err error) {
 
 // Admitting claims a workload while its move is recorded. The record refuses changes to a workload that moves, so it
 // would miss the outcome of an order that the host has carried out already.
-func (l *Lifecycle) Admitting(name string) (release func(), err error) {
+func (l *Services) Admitting(name string) (release func(), err error) {
 	releaseStart, err := l.Starting(name)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (l *Lifecycle) Admitting(name string) (release func(), err error) {
 }
 
 // stopping excludes only Admitting, because a stop must be able to interrupt other orders, and a slower stop.
-func (l *Lifecycle) stopping(name string) (release func(), err error) {
+func (l *Services) stopping(name string) (release func(), err error) {
 	release, first := l.stops.Take(name)
 	if !first {
 		release = func() {}

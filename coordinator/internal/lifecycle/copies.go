@@ -14,7 +14,7 @@ import (
 )
 
 // Continue resumes a stopped tree on its owner, or on another host after making that host the owner.
-func (l *Lifecycle) Continue(ctx context.Context, name string, o api.ContinueOptions) (api.Workload, error) {
+func (l *Services) Continue(ctx context.Context, name string, o api.ContinueOptions) (api.Workload, error) {
 	w, host, err := l.owner(name, "continue")
 	if w.Life == record.Lost && w.Migration == "" && o.Force && o.Host != "" && o.Host != w.Owner {
 		return l.TakeBack(ctx, w, o) // also if its owner has been removed
@@ -53,7 +53,7 @@ func (l *Lifecycle) Continue(ctx context.Context, name string, o api.ContinueOpt
 // its host or, if that is permanently silent, as declared by the caller. Then the record moves the workload at a new
 // epoch, so the old tree cannot be continued. Only then does the fenced tree run. If the host refuses, the previous
 // owner gets the workload back. The record decides between concurrent changes to the workload.
-func (l *Lifecycle) TakeBack(ctx context.Context, w record.Workload, o api.ContinueOptions) (api.Workload, error) {
+func (l *Services) TakeBack(ctx context.Context, w record.Workload, o api.ContinueOptions) (api.Workload, error) {
 	if err := l.node.Fresh(ctx); err != nil {
 		return api.Workload{}, err
 	}
@@ -84,7 +84,7 @@ func (l *Lifecycle) TakeBack(ctx context.Context, w record.Workload, o api.Conti
 }
 
 // recordOwnerExit records that a workload's tree has ended on its owner. It refuses if the tree is or may be alive.
-func (l *Lifecycle) recordOwnerExit(ctx context.Context, w record.Workload, o api.ContinueOptions) error {
+func (l *Services) recordOwnerExit(ctx context.Context, w record.Workload, o api.ContinueOptions) error {
 	_, err := l.fleet.Awake(w.Owner)
 	var state workload.State
 	if err == nil {

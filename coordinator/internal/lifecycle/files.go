@@ -15,7 +15,7 @@ import (
 // byItsFiles chooses the host for a new workload. If a lost or removed workload with the same name has left files on a
 // host, the new one must start there; otherwise the result is req.Host. It refuses a start on empty or older data, and
 // a start whose restore points would replace the last ones of a lost workload.
-func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string, error) {
+func (l *Services) byItsFiles(ctx context.Context, req api.RunRequest) (string, error) {
 	name := req.Spec.Name
 	w, err := l.node.Workload(name)
 	if req.Fresh || !req.Spec.Traits().Sandboxed || err == nil && w.Life != record.Lost {
@@ -60,7 +60,7 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 }
 
 // areGone reports whether a host says that it has no file in the volumes of a removed workload.
-func (l *Lifecycle) areGone(ctx context.Context, left record.LeftFiles) bool {
+func (l *Services) areGone(ctx context.Context, left record.LeftFiles) bool {
 	host, err := l.fleet.Awake(left.Host)
 	if err != nil {
 		return false
@@ -75,7 +75,7 @@ func (l *Lifecycle) areGone(ctx context.Context, left record.LeftFiles) bool {
 
 // lostAsIs reports whether a request repeats the start of a lost workload on its own host. Such a start keeps the
 // workload's root file system and logs.
-func (l *Lifecycle) lostAsIs(req api.RunRequest) bool {
+func (l *Services) lostAsIs(req api.RunRequest) bool {
 	w, err := l.node.Workload(req.Spec.Name)
 	return err == nil && !req.Fresh && w.Life == record.Lost && req.Host == w.Owner && (w.End != nil || w.Spec.Rootfs != "") &&
 		maps.Equal(w.Labels.With(req.Labels), w.Labels) && (req.Group == "" || req.Group == w.Group) &&

@@ -24,7 +24,7 @@ const (
 
 // HandBack releases a workload so that it can do without drover: it also ends its protection, and has its host keep its
 // address across boots. It makes all checks before it changes anything.
-func (l *Lifecycle) HandBack(ctx context.Context, name string, req api.HandBackRequest) (out api.HandedBack, err error) {
+func (l *Services) HandBack(ctx context.Context, name string, req api.HandBackRequest) (out api.HandedBack, err error) {
 	w, _, err := l.releasable(name)
 	if err != nil {
 		return out, err
@@ -52,7 +52,7 @@ func (l *Lifecycle) HandBack(ctx context.Context, name string, req api.HandBackR
 }
 
 // handBack makes the changes of HandBack.
-func (l *Lifecycle) handBack(ctx context.Context, w record.Workload) (out api.HandedBack, err error) {
+func (l *Services) handBack(ctx context.Context, w record.Workload) (out api.HandedBack, err error) {
 	points := l.pointHosts(w)
 	if w.Protection != nil {
 		if err := l.node.Record(ctx, record.WorkloadProtect{Name: w.Name}); err != nil {
@@ -81,7 +81,7 @@ func (l *Lifecycle) handBack(ctx context.Context, w record.Workload) (out api.Ha
 
 // awaitPointsDeleted waits a while until no host that answers has restore points of a workload. Its user may remove drover
 // next, and nothing would delete them then.
-func (l *Lifecycle) awaitPointsDeleted(ctx context.Context, w record.Workload) {
+func (l *Services) awaitPointsDeleted(ctx context.Context, w record.Workload) {
 	ctx, cancel := context.WithTimeout(ctx, pointsGoWithin)
 	defer cancel()
 	for slices.ContainsFunc(l.pointHosts(w), func(host string) bool { return !l.fleet.Silent(host, time.Now()) }) {
@@ -93,7 +93,7 @@ func (l *Lifecycle) awaitPointsDeleted(ctx context.Context, w record.Workload) {
 
 // formerHosts returns the hosts on which a workload has left its unit disarmed, and the directories there that have files.
 // It leaves out hosts that do not answer.
-func (l *Lifecycle) formerHosts(ctx context.Context, w record.Workload) (former []string, older []api.Directory) {
+func (l *Services) formerHosts(ctx context.Context, w record.Workload) (former []string, older []api.Directory) {
 	if unitLeft(w) == "" {
 		return nil, nil
 	}

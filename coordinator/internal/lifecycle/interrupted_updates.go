@@ -20,10 +20,10 @@ func Ahead(w record.Workload, st workload.Status) bool {
 }
 
 // UpdateFinisher brings the record up to date after interrupted updates.
-type UpdateFinisher struct{ l *Lifecycle }
+type UpdateFinisher struct{ l *Services }
 
 // NewUpdateFinisher returns the UpdateFinisher for the leadership term of l.
-func NewUpdateFinisher(l *Lifecycle) UpdateFinisher { return UpdateFinisher{l} }
+func NewUpdateFinisher(l *Services) UpdateFinisher { return UpdateFinisher{l} }
 
 // Finish repeats the updates of workloads whose owners are Ahead. It does not block.
 func (f UpdateFinisher) Finish(ahead []record.Workload) {

@@ -28,13 +28,13 @@ const (
 )
 
 // Logs copies the output from the owner. With Follow it goes on with the next owner when the workload moves.
-func (l *Lifecycle) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
+func (l *Services) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
 	rec, err := l.node.Workload(name)
 	if err != nil {
 		return err
 	}
 	if opts.Follow {
-		f := &logFollower{Lifecycle: l, opts: opts, out: w, pieces: opts.Pieces, on: rec, begun: len(opts.From) > 0, heard: time.Now()}
+		f := &logFollower{Services: l, opts: opts, out: w, pieces: opts.Pieces, on: rec, begun: len(opts.From) > 0, heard: time.Now()}
 		f.opts.Pieces, f.opts.From = true, maps.Clone(opts.From)
 		return f.run(ctx)
 	}
@@ -48,7 +48,7 @@ func (l *Lifecycle) Logs(ctx context.Context, name string, opts workerapi.LogOpt
 // logFollower copies a workload's output from whichever host has the workload. It continues if this coordinator loses
 // the leadership.
 type logFollower struct {
-	*Lifecycle
+	*Services
 	out    io.Writer
 	pieces bool                 // out takes framed workerapi.Piece values, including notes
 	opts   workerapi.LogOptions // From is how far each stream has been copied
@@ -195,7 +195,7 @@ func (f *logFollower) beginAt(t time.Time, why string, args ...any) error {
 }
 
 // movedBy returns the migration that gave a workload to its present owner, or back to it; none if it came there in another way.
-func (l *Lifecycle) movedBy(w record.Workload) (by record.Migration) {
+func (l *Services) movedBy(w record.Workload) (by record.Migration) {
 	l.node.Read(func(s *record.State) {
 		for _, m := range s.Migrations {
 			if m.Workload == w.Name && (m.Verdict() == migration.Commit && m.Target == w.Owner && m.Epoch+1 == w.Epoch ||

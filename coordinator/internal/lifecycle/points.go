@@ -13,7 +13,7 @@ import (
 )
 
 // pointHosts returns the members that have restore points of a workload, or are silent and may have some.
-func (l *Lifecycle) pointHosts(w record.Workload) []string {
+func (l *Services) pointHosts(w record.Workload) []string {
 	hosts := slices.DeleteFunc(l.fleet.PointHosts(w.Name), func(host string) bool { return !w.Explains(host, l.fleet.Kept(host, w.Name)) })
 	for _, on := range w.Points.All() {
 		_, gone := l.node.Host(on.Host)
@@ -27,7 +27,7 @@ func (l *Lifecycle) pointHosts(w record.Workload) []string {
 
 // keepsLastPoints refuses to remove a workload whose restore points may be all that is left of it. The argument there
 // is true if the owner still has the workload.
-func (l *Lifecycle) keepsLastPoints(w record.Workload, there bool) error {
+func (l *Services) keepsLastPoints(w record.Workload, there bool) error {
 	hosts := l.pointHosts(w)
 	if len(hosts) == 0 || there && !w.FilesUnsure && w.Life != record.Lost && w.Life != record.Starting {
 		return nil
@@ -38,7 +38,7 @@ func (l *Lifecycle) keepsLastPoints(w record.Workload, there bool) error {
 
 // removePoints orders o.Host to drop the restore points that it stores under w's name but that belong to no recorded
 // workload. found is false if the host has no such points.
-func (l *Lifecycle) removePoints(ctx context.Context, w record.Workload, o api.RemoveOptions) (gone api.Removal, found bool, err error) {
+func (l *Services) removePoints(ctx context.Context, w record.Workload, o api.RemoveOptions) (gone api.Removal, found bool, err error) {
 	kept := l.fleet.Kept(o.Host, w.Name)
 	if kept.Workload == "" || w.Owner != "" && w.Explains(o.Host, kept) {
 		return gone, false, nil
@@ -55,7 +55,7 @@ func (l *Lifecycle) removePoints(ctx context.Context, w record.Workload, o api.R
 
 // lastPointsOn returns the workloads that are lost, or whose hosts are silent, and whose newest restore point may be on
 // one host alone.
-func (l *Lifecycle) lastPointsOn(host string) (names []string) {
+func (l *Services) lastPointsOn(host string) (names []string) {
 	var all []record.Workload
 	l.node.Read(func(s *record.State) {
 		of := slices.Collect(s.Stored())

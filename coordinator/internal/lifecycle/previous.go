@@ -7,7 +7,7 @@ import (
 )
 
 // mayAccept refuses a spec with accepted findings until the upgrade is finished.
-func (l *Lifecycle) mayAccept(spec workload.Spec) error {
+func (l *Services) mayAccept(spec workload.Spec) error {
 	if len(spec.Accepted) > 0 && l.node.Level() == protocol.Previous {
 		return base.UpgradeUnfinished("--accept")
 	}

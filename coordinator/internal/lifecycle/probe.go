@@ -10,7 +10,7 @@ import (
 )
 
 // Probe runs probes against a workload on its host.
-func (l *Lifecycle) Probe(ctx context.Context, name string, p api.Probing) (report workerapi.ProbeReport, err error) {
+func (l *Services) Probe(ctx context.Context, name string, p api.Probing) (report workerapi.ProbeReport, err error) {
 	if err := p.Check(); err != nil {
 		return report, err
 	}

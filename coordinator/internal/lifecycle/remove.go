@@ -20,7 +20,7 @@ import (
 
 // Remove deletes a workload from the hosts and then from the record. Given a host, it deletes only the remains there,
 // and never the workload.
-func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
+func (l *Services) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
 	var stays api.Removal
 	if err := l.node.Fresh(ctx); err != nil { // a deposed leader could mistake the live tree for a leftover copy
 		return stays, err
@@ -88,7 +88,7 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 // cancelStart withdraws the order to start a workload that is to be removed, because it may still be on its way. If it
 // was not carried out, a workload that has come from another host returns there: that host has its newest files, and a
 // removal records them as the owner's.
-func (l *Lifecycle) cancelStart(ctx context.Context, w record.Workload, host workerapi.Calls, force bool) (returned bool, err error) {
+func (l *Services) cancelStart(ctx context.Context, w record.Workload, host workerapi.Calls, force bool) (returned bool, err error) {
 	if err := l.keepsLastPoints(w, false); err != nil && !force {
 		return false, err
 	}
@@ -108,7 +108,7 @@ const askedAtOnce = 32
 
 // visitedBy returns the hosts on which a restore of a workload may have failed. In a large cluster it names only those of
 // its moves and points.
-func (l *Lifecycle) visitedBy(w record.Workload) []string {
+func (l *Services) visitedBy(w record.Workload) []string {
 	hosts := l.pointHosts(w)
 	l.node.Read(func(s *record.State) {
 		if len(s.Hosts) <= askedAtOnce {
@@ -126,7 +126,7 @@ func (l *Lifecycle) visitedBy(w record.Workload) []string {
 
 // removeLogs tells hosts to delete the log of a removed workload's last failed dump or restore. It skips hosts that
 // still have anything else of the workload. A host that does not answer in time keeps its log.
-func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload, hosts []string) {
+func (l *Services) removeLogs(ctx context.Context, w record.Workload, hosts []string) {
 	const within = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -152,7 +152,7 @@ const forgetWithin = 10 * time.Minute
 
 // forget calls order, which tells the owner to give up the workload, and then removes the workload from the record. It
 // continues if the caller disconnects, because the workload counts as lost between the two steps.
-func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(context.Context) *errs.Error) error {
+func (l *Services) forget(ctx context.Context, w record.Workload, order func(context.Context) *errs.Error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetWithin)
 	defer cancel()
 	defer context.AfterFunc(l.fleet.Lead, cancel)()
@@ -170,7 +170,7 @@ func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(co
 }
 
 // removeLost forgets a workload whose owner is no longer a member, and what other hosts have of it.
-func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
+func (l *Services) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
 	if err := l.keepsLastPoints(w, false); err != nil && !o.Force {
 		return api.Removal{}, err
 	}
@@ -196,7 +196,7 @@ func keep(r *api.Removal, host string, s workload.Spec, older bool) {
 // removeCopies removes a workload's remains from the hosts that do not own it. A living tree needs force. owners is the
 // owner's status. A host that does not answer keeps its remains; `drover rm --host` removes them later, even if the
 // record no longer has the workload.
-func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
+func (l *Services) removeCopies(ctx context.Context, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
 	var copies []workload.Status
 	var on []string
 	for _, left := range l.fleet.Copies(w.Name, w.Owner) { // a host's last report may predate the end of a migration
@@ -246,7 +246,7 @@ func superseded(w record.Workload, left workload.Status) bool {
 // removeNamed removes one host's remains of a workload that another host owns, or that the record does not know. While
 // the workload is alive elsewhere, a fenced copy is only useful for inspection. Otherwise it may be the last copy, and
 // removing it needs force.
-func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOptions) (stays api.Removal, err error) {
+func (l *Services) removeNamed(ctx context.Context, name string, o api.RemoveOptions) (stays api.Removal, err error) {
 	w, err := l.node.Workload(name)
 	switch {
 	case err != nil:
@@ -290,7 +290,7 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 }
 
 // removeCopy tells a host to remove its leftovers of a workload, including the volume files unless keepFiles is set.
-func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string, left workload.Status, keepFiles bool, stays *api.Removal) error {
+func (l *Services) removeCopy(ctx context.Context, w record.Workload, on string, left workload.Status, keepFiles bool, stays *api.Removal) error {
 	h, err := l.node.Host(on)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 
 // RemoveHost removes a host. If it owns workloads, the caller must declare it permanently off, and they become lost.
 // Unless it is off or the caller forces that, it must not have the only copy of anything.
-func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
+func (l *Services) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
 	var out api.HostRemoval
 	if o.Off {
 		if err := l.mayBeOff(ctx, name); err != nil {
@@ -62,7 +62,7 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 }
 
 // mayGo refuses a host that has workloads or the only copy of anything, and one that cannot tell.
-func (l *Lifecycle) mayGo(ctx context.Context, name string) (api.LocalSummary, error) {
+func (l *Services) mayGo(ctx context.Context, name string) (api.LocalSummary, error) {
 	if _, err := l.node.Host(name); err != nil {
 		return api.LocalSummary{}, err
 	}
@@ -82,7 +82,7 @@ func (l *Lifecycle) mayGo(ctx context.Context, name string) (api.LocalSummary, e
 }
 
 // mayBeOff is like fleet.IsOff, and also refuses while the outcome of a start order on the host is pending.
-func (l *Lifecycle) mayBeOff(ctx context.Context, name string) error {
+func (l *Services) mayBeOff(ctx context.Context, name string) error {
 	if err := l.node.Fresh(ctx); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func Outdated(w record.Workload, st workload.Status) bool {
 }
 
 // Revise gives the owners of workloads that are Outdated the record's settings. It does not block.
-func (l *Lifecycle) Revise(outdated []record.Workload) {
+func (l *Services) Revise(outdated []record.Workload) {
 	for _, w := range outdated {
 		l.revising.Go(w.Name, func() { // ends with the leadership term
 			if err := l.reviseUnclaimed(w.Name); err != nil {
@@ -36,7 +36,7 @@ func (l *Lifecycle) Revise(outdated []record.Workload) {
 // reviseUnclaimed claims the workload and calls revise, but only after the owner has confirmed that its spec is
 // outdated. A heartbeat may predate an update that has just ended, and a needless claim would make the user's next
 // command fail.
-func (l *Lifecycle) reviseUnclaimed(name string) error {
+func (l *Services) reviseUnclaimed(name string) error {
 	ctx, cancel := context.WithTimeout(l.fleet.Lead, settleLimit)
 	defer cancel()
 	if l.starts.Taken(name) {
@@ -54,7 +54,7 @@ func (l *Lifecycle) reviseUnclaimed(name string) error {
 }
 
 // askRevision returns the spec that a workload's owner should have, and whether it has an older one.
-func (l *Lifecycle) askRevision(ctx context.Context, name string) (next workload.Spec, outdated bool, err error) {
+func (l *Services) askRevision(ctx context.Context, name string) (next workload.Spec, outdated bool, err error) {
 	w, err := l.node.Workload(name)
 	if err != nil {
 		return next, false, err
@@ -64,7 +64,7 @@ func (l *Lifecycle) askRevision(ctx context.Context, name string) (next workload
 }
 
 // revise gives a workload's owner the record's settings, if it is Outdated. The caller has claimed the workload.
-func (l *Lifecycle) revise(ctx context.Context, name string) error {
+func (l *Services) revise(ctx context.Context, name string) error {
 	next, outdated, err := l.askRevision(ctx, name)
 	if !outdated {
 		return err
@@ -84,7 +84,7 @@ func (l *Lifecycle) revise(ctx context.Context, name string) error {
 // reviseStarted applies the record's newer settings to a tree that was just restored from a restore point or a
 // checkpoint. It returns notes for the user on what could not be applied. was is the workload before the start, and st
 // is the owner's reply.
-func (l *Lifecycle) reviseStarted(ctx context.Context, was record.Workload, st workload.Status) (notes []string) {
+func (l *Services) reviseStarted(ctx context.Context, was record.Workload, st workload.Status) (notes []string) {
 	w, err := l.node.Workload(was.Name)
 	if err != nil || st.Spec.Name != w.Name {
 		return nil

@@ -19,7 +19,7 @@ import (
 
 // services returns a workload and a client for its owner. It fails if the workload is being migrated. what names
 // the operation in errors.
-func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Calls, error) {
+func (l *Services) services(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, _, err := l.owner(name, what)
 	if err != nil {
 		return w, nil, err
@@ -29,7 +29,7 @@ func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Call
 }
 
 // StartWorkload starts an ended workload on its owner at a new epoch, which excludes a recovery elsewhere.
-func (l *Lifecycle) StartWorkload(ctx context.Context, name string) (api.Workload, error) {
+func (l *Services) StartWorkload(ctx context.Context, name string) (api.Workload, error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return api.Workload{}, err
@@ -39,7 +39,7 @@ func (l *Lifecycle) StartWorkload(ctx context.Context, name string) (api.Workloa
 }
 
 // startAgain is StartAgain for a caller that has claimed the workload.
-func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, error) {
+func (l *Services) startAgain(ctx context.Context, name string) (api.Workload, error) {
 	w, host, err := l.services(name, "start")
 	if err != nil {
 		return api.Workload{}, err
@@ -103,7 +103,7 @@ func started(w api.Workload, before *workload.End, err error) error {
 
 // StartBooted starts the workloads that a rebooted host asks to start again, if life.MayStart allows it. It does not
 // block.
-func (l *Lifecycle) StartBooted(asking []record.Workload) {
+func (l *Services) StartBooted(asking []record.Workload) {
 	for _, w := range asking {
 		l.starts.Go(w.Name, func() { // ends with the leadership term
 			ctx, cancel := context.WithTimeout(link.WithPeer(l.fleet.Lead, pki.Worker(w.Owner)), settleLimit)
@@ -120,7 +120,7 @@ func (l *Lifecycle) StartBooted(asking []record.Workload) {
 }
 
 // RestartWorkload replaces a workload's tree by a new one on the same host, or starts one if it has none.
-func (l *Lifecycle) RestartWorkload(ctx context.Context, name string, grace time.Duration) (api.Workload, error) {
+func (l *Services) RestartWorkload(ctx context.Context, name string, grace time.Duration) (api.Workload, error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return api.Workload{}, err
@@ -142,7 +142,7 @@ func (l *Lifecycle) RestartWorkload(ctx context.Context, name string, grace time
 }
 
 // restarted records who has asked for the restart that has led to st, and returns the workload.
-func (l *Lifecycle) restarted(ctx context.Context, w record.Workload, st workload.Status) (api.Workload, error) {
+func (l *Services) restarted(ctx context.Context, w record.Workload, st workload.Status) (api.Workload, error) {
 	if l.fleet.Note(w.Owner, st); st.State == workload.Running && st.Last != nil {
 		last := *st.Last
 		if last.Cause == workload.Restarted {
@@ -156,7 +156,7 @@ func (l *Lifecycle) restarted(ctx context.Context, w record.Workload, st workloa
 }
 
 // Update gives a workload another spec, first on its host and then in the record. Until both have it, it cannot move.
-func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateRequest) (out api.Updated, err error) {
+func (l *Services) Update(ctx context.Context, name string, req api.UpdateRequest) (out api.Updated, err error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return out, err
@@ -194,12 +194,12 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 }
 
 // updateInterrupted reports whether a workload's host has taken a spec that the record lacks.
-func (l *Lifecycle) updateInterrupted(w record.Workload) bool {
+func (l *Services) updateInterrupted(w record.Workload) bool {
 	st, said := l.fleet.Status(w.Owner, w.Name)
 	return said && w.Migration == "" && st.Spec.Name == w.Name && !st.Spec.Same(w.Spec)
 }
 
-func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) (notes []string, err error) {
+func (l *Services) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) (notes []string, err error) {
 	w, host, err := l.services(name, "update")
 	if err != nil {
 		return nil, err
@@ -235,12 +235,12 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 }
 
 // Release forgets an adopted workload, and leaves its tree running.
-func (l *Lifecycle) Release(ctx context.Context, name string) (api.Removal, error) {
+func (l *Services) Release(ctx context.Context, name string) (api.Removal, error) {
 	return l.release(ctx, name, func(context.Context, record.Workload, workerapi.Calls) *errs.Error { return nil })
 }
 
 // releasable returns a workload and its owner, unless something other than its protection prevents its release.
-func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, error) {
+func (l *Services) releasable(name string) (record.Workload, workerapi.Calls, error) {
 	w, host, err := l.services(name, "release")
 	if err != nil {
 		return w, nil, err
@@ -271,7 +271,7 @@ func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, e
 }
 
 // release is Release. It calls then when the owner has let go of the workload, and the record still has it.
-func (l *Lifecycle) release(ctx context.Context, name string, then func(context.Context, record.Workload, workerapi.Calls) *errs.Error) (stays api.Removal, err error) {
+func (l *Services) release(ctx context.Context, name string, then func(context.Context, record.Workload, workerapi.Calls) *errs.Error) (stays api.Removal, err error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return stays, err
@@ -302,7 +302,7 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 
 // splitProject notes that the project of a living member which is about to be released is no longer adopted as a whole.
 // Otherwise that member would join again.
-func (l *Lifecycle) splitProject(ctx context.Context, w record.Workload) error {
+func (l *Services) splitProject(ctx context.Context, w record.Workload) error {
 	req := api.LabelRequest{Workloads: []string{w.Name}, Remove: []string{api.ProjectLabel}}
 	if w.Project() == "" || w.Ended() {
 		return nil
@@ -338,7 +338,7 @@ func unitLeft(w record.Workload) string {
 
 // Rearm allows a host to start a systemd unit again that drover disarmed when its workload left. It refuses while that
 // workload still exists.
-func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+func (l *Services) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	host, err := l.fleet.Awake(name)
 	if err == nil {
 		err = l.node.Fresh(ctx)

@@ -21,7 +21,7 @@ import (
 const readdressedWithin = workerapi.AddressOfferedFor / 2
 
 // CheckSpare implements api.Calls.
-func (l *Lifecycle) CheckSpare(ctx context.Context, name string, req workerapi.SpareRequest) (report workerapi.SpareReport, err error) {
+func (l *Services) CheckSpare(ctx context.Context, name string, req workerapi.SpareRequest) (report workerapi.SpareReport, err error) {
 	host, req, err := l.spareOrder(ctx, name, req)
 	if err != nil {
 		return report, err
@@ -33,7 +33,7 @@ func (l *Lifecycle) CheckSpare(ctx context.Context, name string, req workerapi.S
 }
 
 // spareOrder returns a host's worker, and the request for it.
-func (l *Lifecycle) spareOrder(ctx context.Context, name string, req workerapi.SpareRequest) (workerapi.Calls, workerapi.SpareRequest, error) {
+func (l *Services) spareOrder(ctx context.Context, name string, req workerapi.SpareRequest) (workerapi.Calls, workerapi.SpareRequest, error) {
 	if !req.Address.IsValid() {
 		return nil, req, errs.New(errs.Invalid, "the request has no address")
 	}
@@ -50,7 +50,7 @@ func (l *Lifecycle) spareOrder(ctx context.Context, name string, req workerapi.S
 }
 
 // mayTakeSpare refuses what only the record knows: addresses of services and members, which may be down.
-func (l *Lifecycle) mayTakeSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
+func (l *Services) mayTakeSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
 	coordinators, hosts := map[string]string{}, map[string]string{}
 	l.node.Read(func(s *record.State) {
 		for _, m := range s.Members {
@@ -78,7 +78,7 @@ func (l *Lifecycle) mayTakeSpare(ctx context.Context, name string, req workerapi
 }
 
 // TakeSpare implements api.Calls.
-func (l *Lifecycle) TakeSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
+func (l *Services) TakeSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
 	host, req, err := l.spareOrder(ctx, name, req)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (l *Lifecycle) TakeSpare(ctx context.Context, name string, req workerapi.Sp
 }
 
 // ReturnSpare implements api.Calls.
-func (l *Lifecycle) ReturnSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
+func (l *Services) ReturnSpare(ctx context.Context, name string, req workerapi.SpareRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*workerapi.AddressOfferedFor)
 	defer cancel()
 	if _, err := l.node.Host(name); err != nil {
@@ -125,7 +125,7 @@ func (l *Lifecycle) ReturnSpare(ctx context.Context, name string, req workerapi.
 }
 
 // onHost makes a short call at the address that the record has for a host now.
-func (l *Lifecycle) onHost(ctx context.Context, name string, call func(context.Context, record.Host, workerapi.Calls) error) error {
+func (l *Services) onHost(ctx context.Context, name string, call func(context.Context, record.Host, workerapi.Calls) error) error {
 	h, err := l.node.Host(name)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (l *Lifecycle) onHost(ctx context.Context, name string, call func(context.C
 }
 
 // awaitReaddressed waits until the worker that has a host's new address has reported, and answers where the record has it.
-func (l *Lifecycle) awaitReaddressed(ctx context.Context, name string, done workerapi.Readdressed) (answers bool) {
+func (l *Services) awaitReaddressed(ctx context.Context, name string, done workerapi.Readdressed) (answers bool) {
 	ctx, cancel := context.WithTimeout(ctx, readdressedWithin)
 	defer cancel()
 	wait.Until(ctx, 200*time.Millisecond, func() bool {
@@ -156,7 +156,7 @@ func (l *Lifecycle) awaitReaddressed(ctx context.Context, name string, done work
 
 // forgetWithAddress is forget. If the workload has a host's former address, its owner keeps that for good, because clients
 // know no other.
-func (l *Lifecycle) forgetWithAddress(ctx context.Context, w record.Workload, stays *api.Removal, order func(context.Context) *errs.Error) error {
+func (l *Services) forgetWithAddress(ctx context.Context, w record.Workload, stays *api.Removal, order func(context.Context) *errs.Error) error {
 	if !w.HasHostAddress() {
 		return l.forget(ctx, w, order)
 	}

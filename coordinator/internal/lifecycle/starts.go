@@ -22,7 +22,7 @@ const (
 )
 
 // Give records a workload's new owner, at an epoch at which no older tree can run, and returns the updated workload.
-func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
+func (l *Services) Give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
 	if err := l.mayGive(ctx, name); err != nil {
 		return record.Workload{}, err
 	}
@@ -38,7 +38,7 @@ func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change)
 
 // Order tells a workload's new owner to start, restore or continue its tree, and records the outcome. The caller has
 // claimed the workload.
-func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, do func(workerapi.Calls) (workload.Status, error)) (api.Workload, error) {
+func (l *Services) Order(ctx context.Context, w record.Workload, what string, do func(workerapi.Calls) (workload.Status, error)) (api.Workload, error) {
 	h, err := l.node.Host(w.Owner)
 	if err != nil {
 		return api.Workload{}, err
@@ -68,7 +68,7 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 }
 
 // settle finds and records the outcome of the order to start w's tree at its epoch.
-func (l *Lifecycle) settle(ctx context.Context, w record.Workload) (lives bool, err error) {
+func (l *Services) settle(ctx context.Context, w record.Workload) (lives bool, err error) {
 	h, err := l.node.Host(w.Owner)
 	if err != nil {
 		return false, err
@@ -84,7 +84,7 @@ func (l *Lifecycle) settle(ctx context.Context, w record.Workload) (lives bool, 
 
 // SettleStarts finds the outcome of start orders whose reply was lost or whose leader is gone. owned are workloads of a
 // host that has just reported.
-func (l *Lifecycle) SettleStarts(owned []record.Workload) {
+func (l *Services) SettleStarts(owned []record.Workload) {
 	for _, w := range owned {
 		if w.Life != record.Starting || w.Before == nil { // the first record format leaves this to an operator
 			continue
@@ -107,7 +107,7 @@ func (l *Lifecycle) SettleStarts(owned []record.Workload) {
 
 // NoOther refuses to start a workload's tree while another one is alive anywhere. It asks the hosts, because the record
 // may be wrong. For hosts that do not answer it relies on the record.
-func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target string) error {
+func (l *Services) NoOther(ctx context.Context, w record.Workload, target string) error {
 	_, removed := l.node.Host(w.Owner)
 	silent := l.fleet.Silent(w.Owner, time.Now())
 	if w.Life == record.Started || (w.Vouched() || w.MayRestart()) && silent && removed == nil { // the record may learn otherwise at any moment, from a heartbeat that is late
@@ -148,7 +148,7 @@ const relinquishWithin = 30 * time.Second
 
 // Relinquish asks the owner of an ended workload not to start it again. It runs before the workload is given to another
 // host. An owner that might restart the workload must answer, unless the caller has declared the host off (vouched).
-func (l *Lifecycle) Relinquish(ctx context.Context, w record.Workload, to string, vouched bool) error {
+func (l *Services) Relinquish(ctx context.Context, w record.Workload, to string, vouched bool) error {
 	host, removed := l.node.Host(w.Owner)
 	if removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
 		return nil // a host that was removed is off

@@ -26,7 +26,7 @@ func TestOneOrderAtATimeStartsAWorkload(t *testing.T) {
 
 func TestAnOrderWaitsForAStartThatNobodyHasOrdered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, ends := &Lifecycle{}, make(chan struct{})
+		l, ends := &Services{}, make(chan struct{})
 		l.starts.Go("web", func() { <-ends })
 		if _, err := l.Starting("web"); errs.KindOf(err) != errs.Conflict {
 			t.Errorf("beside a start that hangs: %v", err)

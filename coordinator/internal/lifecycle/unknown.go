@@ -14,7 +14,7 @@ import (
 
 // mayGive refuses to assign a new epoch if hosts have trees or restore points of the workload that the record cannot
 // account for. The start order could mistake an existing tree with the same epoch for its own, or fence a newer one.
-func (l *Lifecycle) mayGive(ctx context.Context, name string) error {
+func (l *Services) mayGive(ctx context.Context, name string) error {
 	if w, err := l.node.Workload(name); err == nil {
 		return l.fleet.Behind(w)
 	}
@@ -35,7 +35,7 @@ func (l *Lifecycle) mayGive(ctx context.Context, name string) error {
 }
 
 // stillLives asks a host whether a tree is still alive. The host's last report may predate the workload's removal.
-func (l *Lifecycle) stillLives(ctx context.Context, t fleet.Trace) bool {
+func (l *Services) stillLives(ctx context.Context, t fleet.Trace) bool {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()
 	state, err := l.fleet.StateOn(ctx, t.Host, t.Workload)

@@ -1,5 +1,5 @@
 // Package lifecycle starts, stops, restores, continues and removes workloads, and follows their logs. It owns the claims
-// that keep two orders from starting one workload. It has no loop: heartbeats call SettleStarts. Start with Lifecycle,
+// that keep two orders from starting one workload. It has no loop: heartbeats call SettleStarts. Start with Services,
 // then starts.go, which every start of a tree goes through.
 package lifecycle
 
@@ -21,8 +21,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Lifecycle gives a leader's orders about single workloads.
-type Lifecycle struct {
+// Services gives a leader's orders about single workloads.
+type Services struct {
 	// RefuseOnlyCopies returns an error if something would be lost with a host. Set it before the first call.
 	RefuseOnlyCopies func(ctx context.Context, host string) (api.LocalSummary, error)
 	// SuggestHost is plans.Plans.SuggestHost. Set it before the first call.
@@ -41,15 +41,15 @@ type Lifecycle struct {
 	removingHost chan struct{} // full while a host is checked and removed
 }
 
-// New returns the Lifecycle for a new leadership term.
-func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
-	l := &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1), removingHost: make(chan struct{}, 1)}
+// New returns the Services for a new leadership term.
+func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Services {
+	l := &Services{node: n, fleet: f, status: v, placements: make(chan struct{}, 1), removingHost: make(chan struct{}, 1)}
 	v.IsBusy = l.starts.Taken
 	return l
 }
 
 // Start first records the workload, which reserves its name and owner, and then tells the host to start it.
-func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
+func (l *Services) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	was, err := l.node.Workload(req.Spec.Name)
 	req.Spec = req.Spec.Addressed(was.Spec)
 	if req.Spec.Revision = was.Spec.Revision; err == nil && !req.Spec.Same(was.Spec) { // it replaces a lost one, whose points stay
@@ -115,7 +115,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 
 // Current is like status.Status.Workload, but first asks the owner for the workload's current status. Use it for the
 // reply to an order.
-func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, error) {
+func (l *Services) Current(ctx context.Context, name string) (api.Workload, error) {
 	w, err := l.node.Workload(name)
 	if err != nil {
 		return api.Workload{}, err
@@ -132,7 +132,7 @@ func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, err
 }
 
 // owner returns a workload and its host's worker. It refuses a workload that is being migrated.
-func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, error) {
+func (l *Services) owner(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, err := l.node.Workload(name)
 	if err != nil {
 		return w, nil, err
@@ -156,7 +156,7 @@ func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, 
 }
 
 // Stop ends the tree and records that it has ended.
-func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace time.Duration) (api.Workload, error) {
+func (l *Services) Stop(ctx context.Context, name string, signal int, grace time.Duration) (api.Workload, error) {
 	release, err := l.stopping(name)
 	if err != nil {
 		return api.Workload{}, err
@@ -186,7 +186,7 @@ func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace tim
 }
 
 // Checkpoint writes an image on the owner's disk.
-func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+func (l *Services) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	if resolved, _ := final.Resolve(migration.OpSnapshotDump); resolved == migration.Dead {
 		release, err := l.stopping(name)
 		if err != nil {
@@ -215,7 +215,7 @@ func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migr
 
 // Restore gives the workload to host at a new epoch, so that no older copy may run, and restores it there. If the host
 // refuses, the previous owner gets it back.
-func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (api.Workload, error) {
+func (l *Services) Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (api.Workload, error) {
 	if _, err := final.Resolve(migration.OpRestore); err != nil {
 		return api.Workload{}, err
 	}
@@ -252,7 +252,7 @@ func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final m
 }
 
 // place returns the host for a workload that is to be started.
-func (l *Lifecycle) place(req api.RunRequest) (string, error) {
+func (l *Services) place(req api.RunRequest) (string, error) {
 	host, not := l.SuggestHost(api.Workload{Name: req.Spec.Name, Group: req.Group}, nil)
 	if host == "" {
 		return "", errs.New(errs.Refused, "no host can take %s: %s", req.Spec.Name, not).WithNext("name one with --host")
@@ -262,7 +262,7 @@ func (l *Lifecycle) place(req api.RunRequest) (string, error) {
 
 // placing serializes the placement of group members, so that each decision sees the previous one. The caller calls done
 // when the workload is recorded; further calls have no effect.
-func (l *Lifecycle) placing(req api.RunRequest) (done func()) {
+func (l *Services) placing(req api.RunRequest) (done func()) {
 	if req.Group == "" || req.Host != "" {
 		return func() {}
 	}

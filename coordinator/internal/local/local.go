@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	listWithin  = 30 * time.Minute // a host may have to read all its files for their sums
-	hostsAtOnce = 8
+	listWithin        = 30 * time.Minute // a host may have to read all its files for their sums
+	inventoriesAtOnce = 8
 	// summaryLasts limits the work that viewers can cause on the hosts.
 	summaryLasts = time.Minute
 )
@@ -54,8 +54,10 @@ type keptSummary struct {
 	index uint64
 }
 
-// New returns the Inventories for a new leadership term.
-func New(n *base.Node, f *fleet.Fleet) *Inventories { return &Inventories{node: n, fleet: f} }
+// NewInventories returns the Inventories for a new leadership term.
+func NewInventories(n *base.Node, f *fleet.Fleet) *Inventories {
+	return &Inventories{node: n, fleet: f}
+}
 
 // Local asks a host for its local state, and the others whether they have the same.
 func (v *Inventories) Local(ctx context.Context, host string) (api.Local, error) {
@@ -172,7 +174,7 @@ func (v *Inventories) ask(ctx context.Context, host string, q workerapi.LocalQue
 
 // findCopies sets Elsewhere of the items. It asks no more hosts than it takes, and returns those that did not answer.
 func (v *Inventories) findCopies(ctx context.Context, items []api.LocalItem, others []string) (silent []string) {
-	for hosts := range slices.Chunk(others, hostsAtOnce) {
+	for hosts := range slices.Chunk(others, inventoriesAtOnce) {
 		queries := queriesFor(items)
 		if len(queries) == 0 {
 			break

@@ -15,7 +15,7 @@ const mostRehearsed = 200
 
 // rehearse adds a forecast to a maintenance whose waves are numbered.
 func (ms *Maintenances) rehearse(ctx context.Context, m api.Maintenance) (api.Maintenance, error) {
-	drains, first := maintain.Drains(m), 0
+	drains, first := maintain.drains(m), 0
 	ms.node.Read(func(s *record.State) {
 		for workloads := 0; first < min(len(drains), mostRehearsed) && workloads < record.MaxPlanItems; first++ {
 			for _, host := range drains[first].Drained() {
@@ -24,7 +24,7 @@ func (ms *Maintenances) rehearse(ctx context.Context, m api.Maintenance) (api.Ma
 		}
 	})
 	waves, warnings, err := ms.plans.RehearseWaves(ctx, m.Spec.Name, plan.Waves{Drains: drains[:first], Return: m.Spec.Return})
-	m.Forecast, m.Warnings = maintain.Predict(m.Spec, len(drains), waves, ms.node.Maintenances(), time.Now().UTC()), warnings
+	m.Forecast, m.Warnings = maintain.predict(m.Spec, len(drains), waves, ms.node.Maintenances(), time.Now().UTC()), warnings
 	if ms.OwnCopies != nil {
 		m.Warnings = append(ms.OwnCopies(ctx, m.Spec.Hosts), m.Warnings...)
 	}

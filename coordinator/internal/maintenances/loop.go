@@ -74,7 +74,7 @@ func (ms *Maintenances) advanceMaintenance(
 		ms.noteUnmanaged(ctx, m, facts)
 		ms.noteTraffic(ctx, m, facts)
 		ms.noteDown(m, facts)
-		d := ms.finish(ctx, m, facts, maintain.Next(m, facts))
+		d := ms.finish(ctx, m, facts, maintain.next(m, facts))
 		if err = ms.recordDecision(ctx, m, d); err != nil {
 			d.Waits = append(d.Waits, reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)})
 		}
@@ -137,7 +137,7 @@ func (ms *Maintenances) recordDecision(ctx context.Context, m api.Maintenance, d
 		return nil
 	}
 	if d.Begin != nil {
-		p, err := plan.New(*d.Begin, time.Now().UTC())
+		p, err := plan.NewPlan(*d.Begin, time.Now().UTC())
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintai
 		return d
 	}
 	r := maintain.Restarts{Hindrance: ms.blocker}
-	if maintain.ToLook(m) {
+	if maintain.toLook(m) {
 		r.Found = ms.findStale(ctx, m)
 	}
 	ms.restarts.outcomes.Range(func(k, v any) bool {
@@ -67,7 +67,7 @@ func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintai
 		}
 		return true
 	})
-	d, w := maintain.Finish(m, f, r, d)
+	d, w := maintain.finish(m, f, r, d)
 	if w == nil {
 		return d
 	}

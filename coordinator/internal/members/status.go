@@ -76,7 +76,7 @@ func (mb *Members) Self() api.CoordinatorState {
 		Name: mb.node.Name, Healthy: true, CertificateUntil: id.Expires(), Trusts: id.Trust.Fingerprints(), Holds: mb.keys.fingerprints(), SignedBy: ssh.FingerprintSHA256(id.UserCert.SignatureKey),
 		Reads: mb.cfg.Protocol, Boot: bootID(), Witness: mb.cfg.Witness, Address: mb.cfg.Advertise, LogTerm: end.Term, LogIndex: end.Index,
 	}
-	if diskspace.Full(mb.cfg.DataDir) {
+	if diskspace.DiskIsFull(mb.cfg.DataDir) {
 		st.FullDisk = mb.cfg.DataDir
 	}
 	return st
@@ -163,7 +163,7 @@ func coordinatorReasons(c api.CoordinatorState) []reason.Reason {
 	if c.Healthy {
 		all := CertificateReasons("coordinator", c.Name, c.CertificateUntil, time.Now())
 		if c.FullDisk != "" {
-			why := diskspace.Problem(c.FullDisk, "it cannot record decisions")
+			why := diskspace.DiskProblem(c.FullDisk, "it cannot record decisions")
 			why.Text = "coordinator " + c.Name + ": " + why.Text
 			all = append(all, why)
 		}

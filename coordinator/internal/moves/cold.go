@@ -190,7 +190,7 @@ func (s *set) withCold(cold reasons) *set {
 		out.members[i].inv = inv
 	}
 	if len(s.members) > 1 {
-		out.ranks = sets.Ranks(inventories)
+		out.ranks = sets.SetRanks(inventories)
 	}
 	return &out
 }

@@ -91,8 +91,8 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 		HostLimit: &src.Bandwidth,
 	}
 	d.node.Read(func(s *record.State) {
-		if req.Past = drive.PastOf(s, d.workload.Name, src.Name, dst.Name); d.options.IsCold() {
-			req.Past = drive.PastCold(s, d.workload.Name)
+		if req.Past = drive.pastOf(s, d.workload.Name, src.Name, dst.Name); d.options.IsCold() {
+			req.Past = drive.pastCold(s, d.workload.Name)
 		}
 	})
 	source, target := d.fleet.Worker(src), d.fleet.Worker(dst)

@@ -24,33 +24,33 @@ type Moves struct {
 	members   *members.Members
 	fleet     *fleet.Fleet
 	status    *status.Status
-	lifecycle *lifecycle.Lifecycle
+	lifecycle *lifecycle.Services
 
 	// These are set before the first call.
 	Projects    Projects
 	SuggestHost func(w api.Workload, refused map[string]string) (host, whyNot string) // plans.Plans.SuggestHost
 
-	drivers *drive.Set
+	drivers *drive.Drivers
 	dryRuns base.Claims // workloads of which a dry run is under way
 	dryIDs  base.Claims // the migration IDs of those dry runs
 	orphans base.Claims // sessions that are just being ended; see EndOrphanSessions
 }
 
 // New returns the Moves for a new leadership term.
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle) *Moves {
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Services) *Moves {
 	mv := &Moves{node: n, members: mb, fleet: f, status: v, lifecycle: l, Projects: noProjects{}}
-	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, f, n.Self(), n.Log)
+	mv.drivers = drive.newDrivers(refreshingLog{n.Node, mv}, f, n.Self(), n.Log)
 	return mv
 }
 
 // Run drives the migrations until ctx is done.
 func (mv *Moves) Run(ctx context.Context) { base.RunAll(ctx, mv.drivers.Run, mv.repeatAll) }
 
-// SetPrelude sets drive.Set.Prelude.
+// SetPrelude sets drive.Drivers.Prelude.
 func (mv *Moves) SetPrelude(plan func(record.Migration) drive.Prelude) { mv.drivers.Prelude = plan }
 
 // Live returns what a migration's driver knows beyond the record.
-func (mv *Moves) Live(id migration.ID) drive.Live { return mv.drivers.Live(id) }
+func (mv *Moves) Live(id migration.ID) drive.LiveMove { return mv.drivers.Live(id) }
 
 // worksWithin is how long the end of a move waits for its workload to be without faults.
 const worksWithin = 5 * time.Second
@@ -59,7 +59,7 @@ const worksWithin = 5 * time.Second
 // records the end, so that whoever sees the end also sees the states in which it has left the trees. It
 // also has the target check that the workload works.
 type refreshingLog struct {
-	drive.Log
+	drive.DriverLog
 	moves *Moves
 }
 
@@ -74,5 +74,5 @@ func (r refreshingLog) Propose(ctx context.Context, by string, change record.Cha
 			r.moves.fleet.RefreshHosts(ctx, m.Workload, m.Source, m.Target)
 		}
 	}
-	return r.Log.Propose(ctx, by, change)
+	return r.DriverLog.Propose(ctx, by, change)
 }

@@ -23,7 +23,7 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 	if err := cmp.Or(req.Options.Check(), plan.Validate(spec)); err != nil {
 		return report, err
 	}
-	ps.node.Read(func(s *record.State) { spec.Name = plan.NameAmong(s.Plans, spec, time.Now()) })
+	ps.node.Read(func(s *record.State) { spec.Name = plan.nameAmong(s.Plans, spec, time.Now()) })
 	s := ps.StateOf(Scope{Hosts: hosts, Past: true})
 	workloads := 0
 	for _, host := range hosts {
@@ -127,7 +127,7 @@ func (ps *Plans) mayReturn(hosts []string) (err error) {
 	ps.node.Read(func(s *record.State) {
 		for _, p := range base.Sorted(s.Plans) {
 			for _, host := range p.Spec.Drained() {
-				if plan.Active(p) && !plan.Pending(p, time.Now()) && slices.Contains(hosts, host) {
+				if plan.Active(p) && !plan.pending(p, time.Now()) && slices.Contains(hosts, host) {
 					err = errs.New(errs.Conflict, "plan %s is still draining %s", p.Spec.Name, host).
 						WithNext("wait for it, or drover plan cancel %s", p.Spec.Name)
 				}

@@ -66,7 +66,7 @@ func (p *planner) drill(ctx context.Context, name string) {
 	if err != nil || record.PlanEnded(now.State) {
 		return
 	}
-	set, err := plan.Drilled(now, base.Sorted(last), time.Now().UTC())
+	set, err := plan.drilled(now, base.Sorted(last), time.Now().UTC())
 	if err == nil {
 		err = p.do(ctx, now, set)
 	}

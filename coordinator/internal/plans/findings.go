@@ -68,10 +68,10 @@ func (f *findings) noteOutcome(m plan.Move, err error) {
 	delete(f.delayed, m)
 	switch {
 	case err == nil:
-	case plan.Refusal(err):
+	case plan.refusal(err):
 		f.refused[m], f.refusedAt[m.Workload] = err.Error(), time.Now()
 		if errors.As(err, new(moves.UnmovableError)) {
-			f.refused[plan.Move{Workload: m.Workload, Host: plan.Anywhere}] = err.Error()
+			f.refused[plan.Move{Workload: m.Workload, Host: plan.anywhere}] = err.Error()
 		}
 	default:
 		why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err), Since: before.Why.Since}

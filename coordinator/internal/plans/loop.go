@@ -87,7 +87,7 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 		}
 		p.recall(pl, &state)
 		actions := plan.Next(pl, state)
-		p.waits.Store(name, plan.Waits(actions))
+		p.waits.Store(name, plan.waits(actions))
 		took += time.Since(begun)
 		if err := p.advance(ctx, pl, actions, state.Starting); ctx.Err() != nil {
 			break

@@ -132,7 +132,7 @@ func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error)
 
 // tryOut returns a plan with what its items would do if it began now.
 func (ps *Plans) tryOut(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
-	p, err := plan.New(spec, time.Now().UTC())
+	p, err := plan.NewPlan(spec, time.Now().UTC())
 	if err != nil {
 		return api.Plan{}, err
 	}
@@ -153,8 +153,8 @@ func (ps *Plans) tryOut(ctx context.Context, spec api.PlanSpec) (api.Plan, error
 	return p, err
 }
 
-// Midway is plan.Midway for a recorded plan.
-func (ps *Plans) Midway(p api.Plan) bool { return plan.Midway(p, ps.stateOf(p)) }
+// Midway is plan.midway for a recorded plan.
+func (ps *Plans) Midway(p api.Plan) bool { return plan.midway(p, ps.stateOf(p)) }
 
 // stateOf returns what a decision about a plan needs, without the doctor's findings.
 func (ps *Plans) stateOf(p api.Plan) plan.State {
@@ -166,7 +166,7 @@ func (ps *Plans) stateOf(p api.Plan) plan.State {
 }
 
 func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
-	p, err := plan.New(spec, time.Now().UTC())
+	p, err := plan.NewPlan(spec, time.Now().UTC())
 	if err != nil {
 		return api.Plan{}, err
 	}
@@ -194,7 +194,7 @@ func (ps *Plans) knows(p api.Plan) (err error) {
 				err = errs.New(errs.NotFound, "plan %s, move %d: no service is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover list")
 				return
 			}
-			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.Anywhere {
+			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.anywhere {
 				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).
 					WithCode(errs.NoSuchHost).WithNext("drover list hosts")
 				return
@@ -210,7 +210,7 @@ func (ps *Plans) SteerPlan(ctx context.Context, name string, to api.PlanState) (
 	if err != nil {
 		return p, err
 	}
-	set, err := plan.Steer(p, to, time.Now().UTC())
+	set, err := plan.steer(p, to, time.Now().UTC())
 	if err != nil {
 		return p, err
 	}

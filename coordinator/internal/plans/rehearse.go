@@ -77,7 +77,7 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 			return r.conclude(items), ctx.Err()
 		}
 		var inspections errgroup.Group
-		inspections.SetLimit(min(sources*plan.ChecksPerHost, plan.MaxChecks))
+		inspections.SetLimit(min(sources*plan.checksPerHost, plan.maxChecks))
 		for _, item := range ask {
 			inspections.Go(func() error {
 				ps.examine(ctx, &r, api.MigrateRequest{Workload: item.Workload, To: item.To, Options: item.Options, Plan: name})
@@ -125,7 +125,7 @@ func warningsOfSet(first string, all []workerapi.Finding) []api.Warning {
 func (r *rehearsal) giveUpLongSearches() {
 	count := r.refusals()
 	for m, why := range r.refused {
-		m.Host = plan.Anywhere
+		m.Host = plan.anywhere
 		if count[m.Workload] >= manyRefusals && r.refused[m] == "" {
 			r.refused[m] = fmt.Sprintf("the best %d refuse it, and only a real drain asks the others; one of them: %s", manyRefusals, why)
 		}

@@ -131,5 +131,5 @@ func (ps *Plans) SuggestHost(w api.Workload, refused map[string]string) (host, w
 	for host, why := range refused {
 		s.Refused[plan.Move{Workload: w.Name, Host: host}] = why
 	}
-	return plan.Suggest(w, s)
+	return plan.suggest(w, s)
 }

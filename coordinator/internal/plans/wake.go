@@ -43,7 +43,7 @@ func (k *waker) due(s *record.State, tick bool, now time.Time) (due []api.Plan, 
 	}
 	var awake []api.Plan
 	for name, p := range s.Plans {
-		if plan.Asleep(p, now) || record.PlanEnded(p.State) && k.plans[name] == nil && (p.State != api.PlanCancelled || !plan.Active(p)) {
+		if plan.asleep(p, now) || record.PlanEnded(p.State) && k.plans[name] == nil && (p.State != api.PlanCancelled || !plan.Active(p)) {
 			continue
 		}
 		awake = append(awake, p)

@@ -1,5 +1,5 @@
 // Package podrole is the API as a key with the role pods gets it: the calls of drover-kube, for the containers of pods.
-// Whatever is not listed here is refused, also a call or a field that is added later. Start with Handler, which lists the
+// Whatever is not listed here is refused, also a call or a field that is added later. Start with podRoleHandler, which lists the
 // routes; calls.go limits them to pods, and fields.go lists what a request may contain.
 package podrole
 
@@ -19,8 +19,8 @@ var routes = []string{
 	"GET /v1/migrations", "GET /v1/migrations/{id}", "GET /v1/migrations/{id}/events", "POST /v1/migrations",
 }
 
-// Handler serves the role's routes from all. It passes other requests to refuse.
-func Handler(all api.Calls, refuse http.Handler) http.Handler {
+// podRoleHandler serves the role's routes from all. It passes other requests to refuse.
+func podRoleHandler(all api.Calls, refuse http.Handler) http.Handler {
 	none := api.NewClient(&http.Client{Transport: rpc.Refusing{Err: forbidden("make this call")}})
 	limited := api.NewHandler(podCalls{none, all}, func(context.Context, api.Need) error { return nil })
 	mux := http.NewServeMux()

@@ -12,7 +12,7 @@ import (
 )
 
 func TestACopyIsReportedSinceItWasFirstSeen(t *testing.T) {
-	p, first := New(nil, nil, nil, func() {}), time.Unix(1000, 0)
+	p, first := NewPreparer(nil, nil, nil, func() {}), time.Unix(1000, 0)
 	for _, at := range []time.Time{first, first.Add(time.Minute)} {
 		p.keepLocked("spare", hostCopies{at, []ownCopy{{workerapi.OwnCopy{Unit: "db.service"}, "db", at}}})
 	}

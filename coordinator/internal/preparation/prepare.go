@@ -34,8 +34,8 @@ type Preparer struct {
 	copies map[string]hostCopies // by host
 }
 
-// New returns the Preparer for a new leadership term.
-func New(n *base.Node, f *fleet.Fleet, rules func() api.UnmanagedRules, changed func()) *Preparer {
+// NewPreparer returns the Preparer for a new leadership term.
+func NewPreparer(n *base.Node, f *fleet.Fleet, rules func() api.UnmanagedRules, changed func()) *Preparer {
 	return &Preparer{node: n, fleet: f, rules: rules, changed: changed, copies: map[string]hostCopies{}}
 }
 

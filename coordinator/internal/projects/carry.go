@@ -18,7 +18,7 @@ import (
 // member stays listed with its set, until its container runs again.
 
 // Complete implements moves.Projects.
-func (p *Projects) Complete(ctx context.Context, name string) error {
+func (p *ComposeProjects) Complete(ctx context.Context, name string) error {
 	return p.with(ctx, name, func(pr project) error {
 		if err := p.catchUp(ctx, pr); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (pr project) toCarry() (ended []record.Workload, _ error) {
 }
 
 // Pack implements moves.Projects.
-func (p *Projects) Pack(ctx context.Context, name string) error {
+func (p *ComposeProjects) Pack(ctx context.Context, name string) error {
 	return p.with(ctx, name, func(pr project) error {
 		ended, err := pr.toCarry()
 		for _, w := range ended {
@@ -63,7 +63,7 @@ func (p *Projects) Pack(ctx context.Context, name string) error {
 	})
 }
 
-func (p *Projects) pack(ctx context.Context, w record.Workload) error {
+func (p *ComposeProjects) pack(ctx context.Context, w record.Workload) error {
 	release, err := p.Lifecycle.Starting(w.Name)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (p *Projects) pack(ctx context.Context, w record.Workload) error {
 
 // markCarried gives an ended member to a host that has no record of it. The new epoch keeps its former host from running
 // it. The caller has claimed the workload.
-func (p *Projects) markCarried(ctx context.Context, w record.Workload, host string) error {
+func (p *ComposeProjects) markCarried(ctx context.Context, w record.Workload, host string) error {
 	w, err := p.Lifecycle.Give(ctx, w.Name, record.WorkloadRaise{Name: w.Name, Epoch: w.Epoch, Owner: host})
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (pr project) wasRecoveredWithout(w record.Workload) bool {
 }
 
 // bringAlong gives the carried members to the project's host, and has former hosts forget them. Their files stay there.
-func (p *Projects) bringAlong(ctx context.Context, pr project) (err error) {
+func (p *ComposeProjects) bringAlong(ctx context.Context, pr project) (err error) {
 	for _, w := range pr.members {
 		switch {
 		case !w.Ended() || len(pr.living()) == 0:
@@ -119,7 +119,7 @@ func (p *Projects) bringAlong(ctx context.Context, pr project) (err error) {
 	return err
 }
 
-func (p *Projects) forgetCopies(ctx context.Context, w record.Workload) error {
+func (p *ComposeProjects) forgetCopies(ctx context.Context, w record.Workload) error {
 	for _, left := range p.Fleet.Copies(w.Name, w.Owner) {
 		host, silent := p.Fleet.Awake(left.Host)
 		if silent != nil || !fleet.Ended(left.State) {

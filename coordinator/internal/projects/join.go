@@ -23,13 +23,13 @@ import (
 const followedWithin = 30 * time.Second
 
 // Protect protects a workload, once the record knows what compose has just done.
-func (p *Projects) Protect(ctx context.Context, name string, asked api.Protection) (api.Workload, error) {
+func (p *ComposeProjects) Protect(ctx context.Context, name string, asked api.Protection) (api.Workload, error) {
 	_ = p.with(ctx, name, func(pr project) error { return p.catchUp(ctx, pr) }) // health reports a failure
 	return p.Protection.ProtectOrUndo(ctx, name, asked)
 }
 
 // catchUp makes every running container of a project a living member.
-func (p *Projects) catchUp(ctx context.Context, pr project) error {
+func (p *ComposeProjects) catchUp(ctx context.Context, pr project) error {
 	host := pr.host()
 	if host == "" {
 		return nil
@@ -67,7 +67,7 @@ func cannotJoin(s api.Service, host string, err error) reason.Reason {
 }
 
 // learn records which members have ended or run again, without waiting for their host's heartbeat.
-func (p *Projects) learn(ctx context.Context, host string, members []record.Workload) {
+func (p *ComposeProjects) learn(ctx context.Context, host string, members []record.Workload) {
 	var names []string
 	for _, w := range members {
 		names = append(names, w.Name)
@@ -82,7 +82,7 @@ func (p *Projects) learn(ctx context.Context, host string, members []record.Work
 }
 
 // admit makes a running container a living member.
-func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) error {
+func (p *ComposeProjects) admit(ctx context.Context, pr project, spec workload.Spec) error {
 	host, like := pr.host(), pr.members[0]
 	i := slices.IndexFunc(pr.members, func(w record.Workload) bool { return w.Spec.Find == spec.Find })
 	if i < 0 {
@@ -111,7 +111,7 @@ func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) er
 }
 
 // adopt records a change that gives a workload to a host, even a cordoned one, and has the host adopt it.
-func (p *Projects) adopt(ctx context.Context, spec workload.Spec, change record.Change) error {
+func (p *ComposeProjects) adopt(ctx context.Context, spec workload.Spec, change record.Change) error {
 	release, err := p.Lifecycle.Starting(spec.Name)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (p *Projects) adopt(ctx context.Context, spec workload.Spec, change record.
 
 // protect gives the set's protection to a member that has joined, or that did not run when the set was protected. It
 // changes one member at a time.
-func (p *Projects) protect(ctx context.Context, pr project) error {
+func (p *ComposeProjects) protect(ctx context.Context, pr project) error {
 	var like record.Workload
 	for _, w := range pr.living() {
 		if w.Protection != nil && (like.Protection == nil || len(w.Protection.With) > len(like.Protection.With)) {
@@ -161,7 +161,7 @@ func (p *Projects) protect(ctx context.Context, pr project) error {
 }
 
 // sharedWith returns the protection under which w has points of the same instants as like, if it can.
-func (p *Projects) sharedWith(like, w record.Workload) api.Protection {
+func (p *ComposeProjects) sharedWith(like, w record.Workload) api.Protection {
 	members := map[string]*api.Protection{}
 	for _, name := range append([]string{like.Name}, like.Protection.With...) {
 		if m, err := p.Node.Workload(name); err == nil && !m.Ended() {

@@ -25,11 +25,11 @@ import (
 	"drover/transfer/link"
 )
 
-// Projects is a leader's care for compose projects.
-type Projects struct {
+// ComposeProjects is a leader's care for compose projects.
+type ComposeProjects struct {
 	Node       *base.Node
 	Fleet      *fleet.Fleet
-	Lifecycle  *lifecycle.Lifecycle
+	Lifecycle  *lifecycle.Services
 	Discovery  *discovery.Discovery
 	Protection *protection.Protector
 
@@ -42,7 +42,7 @@ type Projects struct {
 }
 
 // Join puts a container that has just been adopted into the set of its project, unless it was given another.
-func (p *Projects) Join(ctx context.Context, w api.Workload) (api.Workload, error) {
+func (p *ComposeProjects) Join(ctx context.Context, w api.Workload) (api.Workload, error) {
 	project := w.Status.ProjectName()
 	if project == "" || w.SetName() != "" {
 		return w, nil
@@ -66,7 +66,7 @@ type project struct {
 }
 
 // all returns the projects by their keys.
-func (p *Projects) all() map[string]project {
+func (p *ComposeProjects) all() map[string]project {
 	all := map[string]project{}
 	p.Node.Read(func(s *record.State) {
 		for _, set := range s.Sets() {
@@ -107,7 +107,7 @@ func (pr project) host() string {
 }
 
 // with calls f while nothing else changes the members of a workload's project. It does nothing if there is no such project.
-func (p *Projects) with(ctx context.Context, name string, f func(project) error) error {
+func (p *ComposeProjects) with(ctx context.Context, name string, f func(project) error) error {
 	w, _ := p.Node.Workload(name) // the caller reports an unknown one
 	for key := keyOf(w); key != "" && ctx.Err() == nil; wait.Sleep(ctx, pollEvery) {
 		if release, free := p.busy.Take(key); free {
@@ -125,7 +125,7 @@ const (
 )
 
 // Run tends the projects until ctx is done.
-func (p *Projects) Run(ctx context.Context) {
+func (p *ComposeProjects) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	var tending base.Claims
 	defer work.Wait()
@@ -146,7 +146,7 @@ func (p *Projects) Run(ctx context.Context) {
 	}
 }
 
-func (p *Projects) tend(ctx context.Context, pr project) (err error) {
+func (p *ComposeProjects) tend(ctx context.Context, pr project) (err error) {
 	ctx, cancel := context.WithTimeout(link.WithPeer(ctx, pki.Worker(pr.members[0].Owner)), tendWithin)
 	defer cancel()
 	release, free := p.busy.Take(pr.key)
@@ -169,7 +169,7 @@ func (p *Projects) tend(ctx context.Context, pr project) (err error) {
 }
 
 // Report adds the containers that cannot join to the cluster's status.
-func (p *Projects) Report(st *api.ClusterStatus) {
+func (p *ComposeProjects) Report(st *api.ClusterStatus) {
 	for key, why := range p.problems.Range {
 		if _, exists := p.all()[key.(string)]; exists {
 			st.Reasons = append(st.Reasons, why.(reason.Reason))

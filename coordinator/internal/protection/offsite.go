@@ -126,7 +126,7 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 	case st.Error != "":
 		all = append(all, reason.New(reason.OffsiteFailing, "%s; %s", age, st.Error).
 			WithCommand("%s", cmp.Or(st.Next, "it is tried again by itself; drover list points "+w.Name+" shows what is there")))
-	case now.Sub(since) > 2*every+protect.PointSlack:
+	case now.Sub(since) > 2*every+protect.pointSlack:
 		if st.Sending.Total > 0 {
 			age += fmt.Sprintf("; the next is %d %% there", 100*st.Sending.Done/st.Sending.Total)
 		}

@@ -34,7 +34,7 @@ func (pr *Protector) PointReasons(
 			since = newest.Time
 		}
 	}
-	if st.State == workload.Silent || now.Sub(since) <= 2*w.Protection.Every+protect.PointSlack || len(why) > 0 && !pr.stillSends(w, now) {
+	if st.State == workload.Silent || now.Sub(since) <= 2*w.Protection.Every+protect.pointSlack || len(why) > 0 && !pr.stillSends(w, now) {
 		return append(why, apart...)
 	}
 	late := reason.New(reason.PointsLate, "%s", text).

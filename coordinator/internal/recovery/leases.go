@@ -25,14 +25,14 @@ type leases struct {
 	checks chan chan bool // requests to checkMajorities
 
 	mu       sync.Mutex
-	table    *failover.Table
+	table    *failover.LeaseTable
 	troubles map[string]string   // by workload: why its host cannot enforce the lease
 	progress map[string]*attempt // by workload
 }
 
 func newLeases(term uint64) *leases {
 	return &leases{
-		checks: make(chan chan bool), table: failover.NewTable(term, time.Now()),
+		checks: make(chan chan bool), table: failover.NewLeaseTable(term, time.Now()),
 		troubles: map[string]string{}, progress: map[string]*attempt{},
 	}
 }
@@ -72,7 +72,7 @@ func (rc *Recovery) answerClaims(host string, req lease.Request) (reply lease.Re
 			}
 			rc.leases.troubles[w.Name] = base.Short(claim.Trouble)
 			appointment := rc.leases.table.Appointment(w, claim, rc.guarantors.choose(s, w, coordinators))
-			if change := cmp.Or(appointment, failover.Confirmation(w, claim, req.Watchdog)); change != nil {
+			if change := cmp.Or(appointment, failover.LeaseConfirmation(w, claim, req.Watchdog)); change != nil {
 				news = append(news, change)
 			}
 			answer := reply[w.Name]

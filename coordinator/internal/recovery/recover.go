@@ -35,7 +35,7 @@ type Recovery struct {
 	members    *members.Members
 	fleet      *fleet.Fleet
 	status     *status.Status
-	lifecycle  *lifecycle.Lifecycle
+	lifecycle  *lifecycle.Services
 	protection *protection.Protector
 
 	leases     *leases
@@ -47,7 +47,7 @@ type Recovery struct {
 
 // New returns the Recovery for a new leadership term.
 func New(
-	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle, pr *protection.Protector,
+	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Services, pr *protection.Protector,
 	term uint64,
 ) *Recovery {
 	return &Recovery{

@@ -23,9 +23,9 @@ func (n needs) all(name string) []string {
 	return found
 }
 
-// Ranks returns the workerapi.MoveOptions.Rank of each member, given their inventories. What units declare counts before
+// SetRanks returns the workerapi.MoveOptions.Rank of each member, given their inventories. What units declare counts before
 // what connections suggest. Members that need each other get the same rank.
-func Ranks(members map[string]workerapi.Inventory) map[string]int {
+func SetRanks(members map[string]workerapi.Inventory) map[string]int {
 	declared := needs{}
 	for name, inv := range members {
 		declared[name] = append(declared[name], inv.After...)

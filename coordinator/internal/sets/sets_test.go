@@ -23,7 +23,7 @@ func TestServersRankBelowTheirClients(t *testing.T) {
 		"units count first": {members{"a": {Uses: b, ColdFindings: []workerapi.Finding{{With: "b"}}}, "b": {}}, map[string]int{"a": 1, "b": 2}},
 		"no member":         {members{"a": {Uses: b}}, map[string]int{"a": 1}},
 	} {
-		if got := Ranks(c.members); !maps.Equal(got, c.want) {
+		if got := SetRanks(c.members); !maps.Equal(got, c.want) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

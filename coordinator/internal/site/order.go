@@ -1,5 +1,5 @@
 // Package site recovers a site's workloads in stages. The API and a site's file call a stage a group; it has nothing to
-// do with the groups that placement keeps apart. Start with InOrder, which drills use too, then Recover. Sites owns the
+// do with the groups that placement keeps apart. Start with InOrder, which drills use too, then RecoverSite. Sites owns the
 // recoveries that a leader runs.
 package site
 

@@ -21,12 +21,12 @@ const (
 	tryAgain = 500 * time.Millisecond
 	// conflictWithin is how long a conflict counts as temporary, because another user may just have started a recovery.
 	conflictWithin = 5 * time.Second
-	// recoverAtOnce is how many workloads are recovered concurrently.
-	recoverAtOnce = 8
+	// siteRecoveriesAtOnce is how many workloads are recovered concurrently.
+	siteRecoveriesAtOnce = 8
 )
 
-// Cluster is the set of calls needed to recover a site. Each is safe to repeat.
-type Cluster interface {
+// SiteCluster is the set of calls needed to recover a site. Each is safe to repeat.
+type SiteCluster interface {
 	Workload(ctx context.Context, name string) (api.Workload, error)
 	Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error)
 	Probe(ctx context.Context, name string, p api.Probing) (workerapi.ProbeReport, error)
@@ -35,7 +35,7 @@ type Cluster interface {
 // run is one recovery of a site.
 type run struct {
 	req   api.SiteRequest
-	from  Cluster
+	from  SiteCluster
 	tell  func(api.SiteResult)
 	slots chan struct{} // for recoveries
 
@@ -43,13 +43,13 @@ type run struct {
 	results []api.SiteResult
 }
 
-// Recover recovers the workloads of a site that are not running, probes all of them, and calls tell whenever a result
+// RecoverSite recovers the workloads of a site that are not running, probes all of them, and calls tell whenever a result
 // changes.
 //
 // A stage is over when all its workloads work, all have ended, or its time is up. Restores still in progress then
-// continue, and Recover waits for them at the end.
-func Recover(ctx context.Context, req api.SiteRequest, from Cluster, tell func(api.SiteResult)) {
-	s := &run{req: req, from: from, tell: tell, slots: make(chan struct{}, recoverAtOnce), results: req.Waiting()}
+// continue, and RecoverSite waits for them at the end.
+func RecoverSite(ctx context.Context, req api.SiteRequest, from SiteCluster, tell func(api.SiteResult)) {
+	s := &run{req: req, from: from, tell: tell, slots: make(chan struct{}, siteRecoveriesAtOnce), results: req.Waiting()}
 	var all sync.WaitGroup
 	defer all.Wait()
 	InOrder(ctx, req.Groups, func(first int, stage api.Group) bool {

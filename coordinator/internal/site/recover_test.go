@@ -88,7 +88,7 @@ func (r *ruin) recoverSite(t *testing.T, off, onFailure string) (results map[str
 	var mu sync.Mutex
 	results = map[string]api.SiteResult{}
 	began := time.Now()
-	Recover(t.Context(), req, r, func(result api.SiteResult) {
+	RecoverSite(t.Context(), req, r, func(result api.SiteResult) {
 		mu.Lock()
 		defer mu.Unlock()
 		results[result.Workload] = result
@@ -110,7 +110,7 @@ func TestAServiceThatRunsAlreadyFailsIfItsProbeNeverPasses(t *testing.T) {
 		web := api.GroupMember{Workload: "web", Probes: []workerapi.Probe{{TCP: "1"}}}
 		req := api.SiteRequest{Groups: []api.Group{{Name: "1", Workloads: []api.GroupMember{web}, Within: time.Minute}}}
 		var last api.SiteResult
-		Recover(t.Context(), req, &ruin{on: map[string]string{"web": "beta"}}, func(r api.SiteResult) { last = r })
+		RecoverSite(t.Context(), req, &ruin{on: map[string]string{"web": "beta"}}, func(r api.SiteResult) { last = r })
 		if last.State != api.SiteFailed || !last.Already || last.Error != "tcp 1 has not passed: connection refused" {
 			t.Errorf("got %+v", last)
 		}

@@ -58,7 +58,7 @@ func (v *Status) ownerHasForgotten(w record.Workload, now time.Time) bool {
 	if !hasReported || w.End.IsCarried() || w.Spec.Traits().Transient || v.fleet.Silent(w.Owner, now) {
 		return false
 	}
-	isReportNew := v.fleet.Report(w.Owner).At.Sub(w.Since) > life.Late
+	isReportNew := v.fleet.Report(w.Owner).At.Sub(w.Since) > life.ReportDelay
 	if _, has := v.fleet.Status(w.Owner, w.Name); has || !isReportNew || v.IsBusy(w.Name) {
 		return false
 	}

@@ -100,7 +100,7 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 		why = append(troubleOf(w, st), staleOf(w, st)...)
 	case w.Life == record.Starting:
 		st.State, why = workload.Starting, append(why, unconfirmed(w))
-	case w.Migration == "" && host.At.Sub(w.Since) > life.Late:
+	case w.Migration == "" && host.At.Sub(w.Since) > life.ReportDelay:
 		st.State, why = workload.Lost, append(why, Missing(w))
 	default:
 		st.State = workload.Running

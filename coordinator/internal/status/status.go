@@ -22,7 +22,9 @@ import (
 type Status struct {
 	// These fields give Status access to other parts of the leader, which themselves depend on Status. Set them before
 	// the first call.
-	Moves  interface{ Live(migration.ID) drive.Live }
+	Moves interface {
+		Live(migration.ID) drive.LiveMove
+	}
 	Leases interface {
 		LeaseReasons(record.Workload, time.Time) []reason.Reason
 	}

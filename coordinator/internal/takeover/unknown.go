@@ -34,11 +34,13 @@ const (
 type Takeover struct {
 	node      *base.Node
 	fleet     *fleet.Fleet
-	lifecycle *lifecycle.Lifecycle
+	lifecycle *lifecycle.Services
 }
 
-// New returns the Takeover for a new leadership term.
-func New(n *base.Node, f *fleet.Fleet, l *lifecycle.Lifecycle) *Takeover { return &Takeover{n, f, l} }
+// NewTakeover returns the Takeover for a new leadership term.
+func NewTakeover(n *base.Node, f *fleet.Fleet, l *lifecycle.Services) *Takeover {
+	return &Takeover{n, f, l}
+}
 
 // Report adds to the cluster's status which trees the record does not explain. Restore points have their own reason.
 func (t *Takeover) Report(st *api.ClusterStatus) {

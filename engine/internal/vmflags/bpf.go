@@ -53,7 +53,7 @@ type (
 	iterAttr  struct{ link, _ uint32 }
 )
 
-func bpf[T any](command uintptr, attr *T) (*os.File, error) {
+func bpfCall[T any](command uintptr, attr *T) (*os.File, error) {
 	fd, _, e := unix.Syscall(unix.SYS_BPF, command, uintptr(unsafe.Pointer(attr)), unsafe.Sizeof(*attr))
 	if e != 0 {
 		return nil, e
@@ -124,10 +124,10 @@ func load() (*os.File, error) {
 		kind: progTracing, count: uint32(len(code)), instructions: address(&pins, &code[0]), license: address(&pins, &license[0]),
 		attach: attachIter, attachTo: iterator,
 	}
-	prog, err := bpf(progLoad, &attr)
+	prog, err := bpfCall(progLoad, &attr)
 	if err != nil { // retry with the verifier's log, to learn why
 		attr.logLevel, attr.logSize, attr.log = 1, uint32(len(said)), address(&pins, &said[0])
-		if prog, err = bpf(progLoad, &attr); err != nil {
+		if prog, err = bpfCall(progLoad, &attr); err != nil {
 			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(unix.ByteSliceToString(said)))
 		}
 	}
@@ -145,12 +145,12 @@ func iterate(prog *os.File, pid int) (all []mapping, err error) {
 	var pins runtime.Pinner
 	defer pins.Unpin()
 	about := taskAbout{process: uint32(pid)} // selected by thread, the kernel would repeat the last part forever
-	link, err := bpf(linkCreate, &linkAttr{prog: uint32(prog.Fd()), attach: attachIter, about: address(&pins, &about), aboutSize: uint32(unsafe.Sizeof(about))})
+	link, err := bpfCall(linkCreate, &linkAttr{prog: uint32(prog.Fd()), attach: attachIter, about: address(&pins, &about), aboutSize: uint32(unsafe.Sizeof(about))})
 	if err != nil {
 		return nil, err
 	}
 	defer link.Close()
-	out, err := bpf(iterCreate, &iterAttr{link: uint32(link.Fd())})
+	out, err := bpfCall(iterCreate, &iterAttr{link: uint32(link.Fd())})
 	if err != nil {
 		return nil, err
 	}

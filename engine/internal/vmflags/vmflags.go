@@ -20,14 +20,14 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Reader generates smaps text. It is safe for concurrent use.
-type Reader struct {
+// vmFlagsReader generates smaps text. It is safe for concurrent use.
+type vmFlagsReader struct {
 	prog  *os.File
 	names [64]string // by bit; "" if unknown
 }
 
-// New returns a Reader. It needs Linux 6.1 with BTF, and permission to load BPF programs.
-func New() (*Reader, error) {
+// newVMFlagsReader returns a vmFlagsReader. It needs Linux 6.1 with BTF, and permission to load BPF programs.
+func newVMFlagsReader() (*vmFlagsReader, error) {
 	if oldkernel.Lacks(6, 1) {
 		return nil, fmt.Errorf("read flags of mappings by BPF (Linux 6.1): %w", unix.ENOSYS)
 	}
@@ -35,7 +35,7 @@ func New() (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read flags of mappings by BPF: %w", err)
 	}
-	r := &Reader{prog: prog}
+	r := &vmFlagsReader{prog: prog}
 	if err := r.learn(); err != nil {
 		prog.Close()
 		return nil, fmt.Errorf("learn the names of the flags that mappings have: %w", err)
@@ -45,7 +45,7 @@ func New() (*Reader, error) {
 
 // Account returns the header and VmFlags lines of a process's smaps. The process must be stopped. Otherwise mappings
 // and flags may not match, which is usually detected as an error.
-func (r *Reader) Account(pid int) ([]byte, error) {
+func (r *vmFlagsReader) Account(pid int) ([]byte, error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ var samples = []struct {
 }
 
 // learn finds the name of each flag bit, from test mappings in this process that no other code changes.
-func (r *Reader) learn() error {
+func (r *vmFlagsReader) learn() error {
 	var pages []uint64
 	for _, s := range samples {
 		b, err := unix.Mmap(-1, 0, os.Getpagesize(), s.prot, s.flags|unix.MAP_ANONYMOUS)
@@ -147,7 +147,7 @@ func (r *Reader) learn() error {
 
 // name records the names of a mapping's flag bits. The kernel lists them from the lowest bit up, but omits some, so
 // name ignores a mapping whose counts differ.
-func (r *Reader) name(flags uint64, names []string) {
+func (r *vmFlagsReader) name(flags uint64, names []string) {
 	if bits.OnesCount64(flags) != len(names) {
 		return
 	}

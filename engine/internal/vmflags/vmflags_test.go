@@ -44,7 +44,7 @@ func TestAccountsAreTheKernels(t *testing.T) {
 	if _, err := fmt.Fscanln(out, new(string)); err != nil {
 		t.Fatal(err)
 	}
-	r, err := New()
+	r, err := newVMFlagsReader()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestAccountsAreTheKernels(t *testing.T) {
 
 func BenchmarkNew(b *testing.B) {
 	for b.Loop() {
-		r, err := New()
+		r, err := newVMFlagsReader()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func BenchmarkNew(b *testing.B) {
 }
 
 func BenchmarkAccount(b *testing.B) {
-	r, err := New()
+	r, err := newVMFlagsReader()
 	if err != nil {
 		b.Fatal(err)
 	}

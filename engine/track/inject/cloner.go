@@ -150,7 +150,7 @@ func (c *cloner) mapCode() error {
 
 // loadWithForks calls load, and prepares what the forks get from other processes: pages from the filler, and connections.
 func (c *cloner) loadWithForks() error {
-	forks, err := forklink.Open(c.socket)
+	forks, err := forklink.OpenForkLink(c.socket)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (c *cloner) loadWithForks() error {
 	if len(c.place.Carried) > 0 {
 		pidfd, err := unix.PidfdOpen(c.builder, 0)
 		if err == nil {
-			err = errors.Join(fdpass.Send(forks.UnixConn, []byte{0}, pidfd), unix.Close(pidfd))
+			err = errors.Join(fdpass.SendFDs(forks.UnixConn, []byte{0}, pidfd), unix.Close(pidfd))
 		}
 		if err != nil {
 			return fmt.Errorf("find the injector that has its connections: %w", err)
@@ -182,7 +182,7 @@ func (c *cloner) loadWithForks() error {
 
 // load writes the script into its file, and maps it in both processes.
 func (c *cloner) load() (err error) {
-	if c.script, err = cloning.Write(c.family, c.place); err != nil {
+	if c.script, err = cloning.WriteScript(c.family, c.place); err != nil {
 		return err
 	}
 	if _, err := c.file.WriteAt(c.script.Memory, 0); err != nil {

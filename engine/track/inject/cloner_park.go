@@ -56,7 +56,7 @@ func (c *cloner) park(made []*thread) error {
 			return err
 		}
 	}
-	scratch := make([]byte, xsave.Here().Size)
+	scratch := make([]byte, xsave.XSaveHere().Size)
 	for _, t := range made {
 		if err := c.parkOne(t, scratch); err != nil {
 			return fmt.Errorf("finish thread %d: %w", t.tid, err)

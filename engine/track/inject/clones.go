@@ -42,7 +42,7 @@ func (i *Injector) LinkFiller(ctx context.Context, socket *os.File) error {
 
 // Clone creates those tasks in the tree that CRIU holds. offered is the result of Offer from the injector with the pid builder, and may
 // be empty. After an error the tree must be killed.
-func (i *Injector) Clone(ctx context.Context, root, builder int, offered map[int]cloning.Carried) (made []calls.Clone, err error) {
+func (i *Injector) Clone(ctx context.Context, root, builder int, offered map[int]cloning.CarriedSockets) (made []calls.Clone, err error) {
 	err = i.askWithFile(ctx, request{Pid: root, Clone: true}, socketOffer{builder, offered}, &made)
 	return made, err
 }
@@ -54,7 +54,7 @@ type hiddenClones struct {
 
 type socketOffer struct {
 	Builder int
-	Offered map[int]cloning.Carried
+	Offered map[int]cloning.CarriedSockets
 }
 
 type cloneOrder struct {

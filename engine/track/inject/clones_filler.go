@@ -12,11 +12,11 @@ import (
 	"drover/internal/linux/image"
 )
 
-// fillerLink is the injector's end of a forklink.Link. Each function waits for one step, and may be called again.
+// fillerLink is the injector's end of a forklink.ForkLink. Each function waits for one step, and may be called again.
 type fillerLink struct {
-	forklink.Link
+	forklink.ForkLink
 	offered        func() error
-	shared, filled func() (forklink.Pages, error)
+	shared, filled func() (forklink.ForkPages, error)
 }
 
 // linkFiller begins to offer the pages that the forks could share.
@@ -26,18 +26,18 @@ func linkFiller(socket int) error {
 		return err
 	}
 	l := &fillerLink{}
-	if l.Link, err = forklink.Open(os.NewFile(uintptr(own), "filler")); err != nil {
+	if l.ForkLink, err = forklink.OpenForkLink(os.NewFile(uintptr(own), "filler")); err != nil {
 		return err
 	}
-	l.offered = sync.OnceValue(func() error { return l.Send(forklink.Offer, offerOf(clones.families)) })
-	l.shared, l.filled = l.answer(forklink.Shared), l.answer(forklink.Filled)
+	l.offered = sync.OnceValue(func() error { return l.Send(forklink.LinkOffer, offerOf(clones.families)) })
+	l.shared, l.filled = l.answer(forklink.LinkShared), l.answer(forklink.LinkFilled)
 	go l.offered() //nolint:errcheck // fill gets the result
 	clones.filler = l
 	return nil
 }
 
-func offerOf(families []image.Family) forklink.Pages {
-	offer := forklink.Pages{}
+func offerOf(families []image.Family) forklink.ForkPages {
+	offer := forklink.ForkPages{}
 	for _, f := range families {
 		if len(f.Forks) > 0 {
 			offer[f.Pid] = map[int][]image.Range{}
@@ -49,8 +49,8 @@ func offerOf(families []image.Family) forklink.Pages {
 	return offer
 }
 
-func (l *fillerLink) answer(kind forklink.Kind) func() (forklink.Pages, error) {
-	return sync.OnceValues(func() (forklink.Pages, error) {
+func (l *fillerLink) answer(kind forklink.LinkKind) func() (forklink.ForkPages, error) {
+	return sync.OnceValues(func() (forklink.ForkPages, error) {
 		pages, err := l.Await(kind)
 		if err != nil {
 			return nil, fmt.Errorf("wait for the filler: %w", err)
@@ -65,7 +65,7 @@ func (l *fillerLink) fill() (err error) {
 		return nil
 	}
 	if err = l.offered(); err == nil {
-		err = l.Send(forklink.Fill, nil)
+		err = l.Send(forklink.LinkFill, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("ask the filler for shared pages: %w", err)

@@ -40,7 +40,7 @@ func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, er
 // Offer says how plain forks can take their connections and epoll files from the injector, by their pids in the tree. Install then
 // skips those forks. It leaves out a fork whose connections are not all built. It offers nothing if the kernel does not let
 // the tree take descriptors from the injector.
-func (i *Injector) Offer(ctx context.Context, root int, forks []int) (offered map[int]cloning.Carried, err error) {
+func (i *Injector) Offer(ctx context.Context, root int, forks []int) (offered map[int]cloning.CarriedSockets, err error) {
 	err = i.askWithFile(ctx, request{Pid: root, Offer: true}, forks, &offered)
 	return offered, err
 }
@@ -79,9 +79,9 @@ func updateStash(r request, file int, a *answer) (err error) {
 }
 
 // offered is the result of Offer.
-var offered = map[int]cloning.Carried{}
+var offered = map[int]cloning.CarriedSockets{}
 
-func offer(root, order int) (map[int]cloning.Carried, error) {
+func offer(root, order int) (map[int]cloning.CarriedSockets, error) {
 	if stash == nil {
 		return nil, errNoStash
 	}
@@ -98,7 +98,7 @@ func offer(root, order int) (map[int]cloning.Carried, error) {
 			continue
 		}
 		if table, fds, whole := stash.Offer(i); whole {
-			c := cloning.Carried{Epolls: table.Epolls}
+			c := cloning.CarriedSockets{Epolls: table.Epolls}
 			for n, fd := range fds {
 				c.Sockets = append(c.Sockets, cloning.Socket{FD: int(table.Connections[n].FD), From: fd, Marks: table.Connections[n].Marks})
 			}

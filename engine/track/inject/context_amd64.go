@@ -36,7 +36,7 @@ func (t *thread) context() (c image.Context, err error) {
 		image.Rseq
 		flags, _ uint32
 	}
-	c.Vectors = make([]byte, xsave.Here().Used)
+	c.Vectors = make([]byte, xsave.XSaveHere().Used)
 	err = errors.Join(t.saved.read(t.tid), t.vectors(unix.PTRACE_GETREGSET, c.Vectors),
 		ptrace(ptraceGetSigMask, t.tid, sigSetSize, uintptr(unsafe.Pointer(&c.Blocked))),
 		ptrace(ptraceGetRseq, t.tid, unsafe.Sizeof(conf), uintptr(unsafe.Pointer(&conf))))
@@ -74,7 +74,7 @@ func (t *thread) outsideSequence(rseq uint64) (uint64, error) {
 // setVectors gives a thread the vector registers of a context. Without protection keys there, it keeps its own.
 func (t *thread) setVectors(from, scratch []byte) error {
 	const keysBit = 9
-	here := xsave.Here()
+	here := xsave.XSaveHere()
 	keys, header := here.Components[keysBit], scratch[xsave.LegacySize:]
 	keeps := keys.Size > 0 && binary.LittleEndian.Uint64(from[xsave.LegacySize:])&(1<<keysBit) == 0
 	if !keeps {
@@ -92,9 +92,9 @@ func (t *thread) setVectors(from, scratch []byte) error {
 // keepKeyRights reads the thread's rights to protection keys, with its other extended registers. putBack writes them.
 func (t *thread) keepKeyRights() (putBack func() error, err error) {
 	const keysBit = 9
-	if xsave.Here().Components[keysBit].Size == 0 {
+	if xsave.XSaveHere().Components[keysBit].Size == 0 {
 		return func() error { return nil }, nil
 	}
-	area := make([]byte, xsave.Here().Size)
+	area := make([]byte, xsave.XSaveHere().Size)
 	return func() error { return t.vectors(unix.PTRACE_SETREGSET, area) }, t.vectors(unix.PTRACE_GETREGSET, area)
 }

@@ -27,7 +27,7 @@ func checkUffd(pid string, number int) error {
 		return fmt.Errorf("descriptor %d was closed: %w", number, ErrTaken)
 	case err != nil:
 		return err
-	case is != injected.Link:
+	case is != injected.UserfaultfdLink:
 		return fmt.Errorf("descriptor %d is %s: %w", number, is, ErrTaken)
 	}
 	return nil

@@ -127,15 +127,15 @@ func send(c *net.UnixConn, v any, fd int) error {
 		return err
 	}
 	if fd < 0 {
-		return fdpass.Send(c, b)
+		return fdpass.SendFDs(c, b)
 	}
-	return fdpass.Send(c, b, fd)
+	return fdpass.SendFDs(c, b, fd)
 }
 
 // receive reads one message and its descriptor, or -1. The caller owns the descriptor. io.EOF means that the peer is
 // gone.
 func receive(c *net.UnixConn, v any) (fd int, err error) {
-	p, err := fdpass.Receive(c, make([]byte, maxMessage), 1)
+	p, err := fdpass.ReceiveFDs(c, make([]byte, maxMessage), 1)
 	if err != nil {
 		return -1, err
 	}

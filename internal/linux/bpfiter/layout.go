@@ -26,7 +26,7 @@ var (
 // Layout lists the fields of a Record. The zero Layout is not usable: see NewLayout.
 type Layout struct {
 	kind    Kind
-	types   *kerneltypes.Types
+	types   *kerneltypes.KernelTypes
 	objects []*Object // each after the one that points to it
 	err     error
 }
@@ -42,7 +42,7 @@ type Object struct {
 
 // NewLayout returns an empty layout, and its root.
 func NewLayout(kind Kind) (*Layout, *Object) {
-	l := &Layout{kind: kind, types: kerneltypes.New()}
+	l := &Layout{kind: kind, types: kerneltypes.NewKernelTypes()}
 	return l, l.add(nil, 0)
 }
 

@@ -42,7 +42,7 @@ const trapStop, trapFreeze = 1 << 19, 1 << 23
 
 // assembler writes programs for the running kernel.
 type assembler struct {
-	*kerneltypes.Types
+	*kerneltypes.KernelTypes
 	timeouts, ended *ebpf.Map // by the address of a task_struct
 }
 

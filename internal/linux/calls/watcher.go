@@ -45,7 +45,7 @@ func Watch() (*Watcher, error) {
 }
 
 func (w *Watcher) start() (err error) {
-	a := assembler{Types: kerneltypes.New()}
+	a := assembler{KernelTypes: kerneltypes.NewKernelTypes()}
 	if a.timeouts, err = w.newMap(timeoutSize); err == nil && NeedsWatcher {
 		a.ended, err = w.newMap(endedSize)
 	}
@@ -70,7 +70,7 @@ func (w *Watcher) start() (err error) {
 	}
 	for name, spec := range specs {
 		spec.Name, spec.License = "drover_calls", "Dual MIT/GPL"
-		if err := w.attach(name, spec, a.Types); err != nil {
+		if err := w.attach(name, spec, a.KernelTypes); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -86,7 +86,7 @@ func (w *Watcher) newMap(size uint32) (*ebpf.Map, error) {
 	return m, err
 }
 
-func (w *Watcher) attach(name string, spec *ebpf.ProgramSpec, types *kerneltypes.Types) error {
+func (w *Watcher) attach(name string, spec *ebpf.ProgramSpec, types *kerneltypes.KernelTypes) error {
 	loaded, err := ebpf.NewCollectionWithOptions(&ebpf.CollectionSpec{Programs: map[string]*ebpf.ProgramSpec{name: spec}},
 		ebpf.CollectionOptions{Cache: types.Cache()})
 	if err != nil {

@@ -60,7 +60,7 @@ func (f Forecasts) Send(ctx context.Context, of Topic, list []byte) error {
 	if err := fdpass.SendFiles(f.conn, []byte{byte(of)}, file); err != nil {
 		return err
 	}
-	_, err = fdpass.Read(f.conn, make([]byte, 1))
+	_, err = fdpass.ReadMessage(f.conn, make([]byte, 1))
 	return err
 }
 
@@ -80,7 +80,7 @@ func ServeForecasts(socket *os.File, build func(of Topic, list *os.File)) (stop 
 		defer close(over)
 		for {
 			topic := make([]byte, 1)
-			p, err := fdpass.Receive(c, topic, 1)
+			p, err := fdpass.ReceiveFDs(c, topic, 1)
 			if err != nil || len(p.FDs) == 0 {
 				return
 			}

@@ -6,9 +6,9 @@ import (
 	"drover/internal/linux/image"
 )
 
-// Carried has the connections and epoll files that a fork takes by itself. A packet with a pidfd of the process that has built the
+// CarriedSockets has the connections and epoll files that a fork takes by itself. A packet with a pidfd of the process that has built the
 // connections must wait in Place.Socket.
-type Carried struct {
+type CarriedSockets struct {
 	Sockets []Socket
 	Epolls  []image.Epoll
 }
@@ -20,7 +20,7 @@ type Socket struct {
 }
 
 // takeCarried replaces the placeholders of a fork that has all its descriptors.
-func (s *Script) takeCarried(l *List, t *table, c Carried) {
+func (s *Script) takeCarried(l *cloneList, t *descriptorTable, c CarriedSockets) {
 	replace := func(fd, placeholder int, marks image.Marks) {
 		t.duplicate(fd, placeholder, marks&image.CloseOnExec != 0)
 		t.close(fd)

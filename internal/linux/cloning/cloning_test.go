@@ -43,7 +43,7 @@ type openFile struct {
 }
 
 // play makes a list's calls on a table of descriptors.
-func play(t *rapid.T, l *List, table map[int]openFile) {
+func play(t *rapid.T, l *cloneList, table map[int]openFile) {
 	for i, c := range l.calls {
 		a := c.args
 		file, isOpen := table[int(a[0])]
@@ -82,7 +82,7 @@ func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
 			parent.CloseOnExec[fd] = rapid.Bool().Draw(t, "flag")
 			table[fd] = openFile{fmt.Sprint("the parent's ", fd), parent.CloseOnExec[fd]}
 		}
-		carried, marks := Carried{}, map[bool]image.Marks{true: image.CloseOnExec}
+		carried, marks := CarriedSockets{}, map[bool]image.Marks{true: image.CloseOnExec}
 		for _, fd := range slices.Sorted(slices.Values(numbers.Draw(t, "the fork's"))) {
 			d, name := image.ForkDescriptor{FD: fd, Parent: -1, CloseOnExec: rapid.Bool().Draw(t, "flag")}, "own"
 			switch rapid.IntRange(0, 6).Draw(t, "kind") {
@@ -102,8 +102,8 @@ func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
 			}
 			fork.Descriptors, want[fd] = append(fork.Descriptors, d), openFile{name, d.CloseOnExec}
 		}
-		l := &List{}
-		s.place.Carried = map[int]Carried{0: carried}
+		l := &cloneList{}
+		s.place.Carried = map[int]CarriedSockets{0: carried}
 		s.openDescriptors(l, s.inheritDescriptors(l, parent, fork), fork)
 		if play(t, l, table); !maps.Equal(table, want) {
 			t.Fatalf("it has %v, want %v", table, want)

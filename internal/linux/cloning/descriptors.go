@@ -12,16 +12,16 @@ import (
 
 const atWorkingDirectory = 1<<64 + unix.AT_FDCWD
 
-// table follows the descriptors of a fork while its list is written, to know the numbers that the kernel will choose.
-type table struct {
-	list         *List
+// descriptorTable follows the descriptors of a fork while its list is written, to know the numbers that the kernel will choose.
+type descriptorTable struct {
+	list         *cloneList
 	open         map[int]bool
 	lowest       int // no free number is below it
 	file, socket int // Place.File and Place.Socket, under numbers that the fork does not need
 }
 
 // take returns the number that the next new descriptor gets.
-func (t *table) take() int {
+func (t *descriptorTable) take() int {
 	for t.open[t.lowest] {
 		t.lowest++
 	}
@@ -30,19 +30,19 @@ func (t *table) take() int {
 }
 
 // create adds a call that returns a new descriptor.
-func (t *table) create(number uint64, args ...uint64) int {
+func (t *descriptorTable) create(number uint64, args ...uint64) int {
 	fd := t.take()
 	t.list.expect(uint64(fd), number, args...)
 	return fd
 }
 
-func (t *table) close(fd int) {
+func (t *descriptorTable) close(fd int) {
 	t.list.do(unix.SYS_CLOSE, uint64(fd))
 	delete(t.open, fd)
 	t.lowest = min(t.lowest, fd)
 }
 
-func (t *table) duplicate(from, to int, closeOnExec bool) {
+func (t *descriptorTable) duplicate(from, to int, closeOnExec bool) {
 	flags := uint64(0)
 	if closeOnExec {
 		flags = unix.O_CLOEXEC
@@ -51,7 +51,7 @@ func (t *table) duplicate(from, to int, closeOnExec bool) {
 	t.open[to] = true
 }
 
-func (t *table) setFlag(d image.ForkDescriptor) {
+func (t *descriptorTable) setFlag(d image.ForkDescriptor) {
 	flags := uint64(0)
 	if d.CloseOnExec {
 		flags = unix.FD_CLOEXEC
@@ -84,9 +84,9 @@ func HasRoom(parent *image.Origin, f *image.Fork) bool {
 }
 
 // inheritDescriptors gives a fork's inherited open files their numbers, and closes all others of the parent.
-func (s *Script) inheritDescriptors(l *List, parent *image.Origin, f *image.Fork) *table {
+func (s *Script) inheritDescriptors(l *cloneList, parent *image.Origin, f *image.Fork) *descriptorTable {
 	spare := spareNumbers(parent, f, s.place.File, s.place.Socket)
-	t := &table{list: l, open: map[int]bool{}, file: spare(), socket: spare()}
+	t := &descriptorTable{list: l, open: map[int]bool{}, file: spare(), socket: spare()}
 	t.duplicate(s.place.File, t.file, false)
 	t.duplicate(s.place.Socket, t.socket, false)
 	moved := map[int]int{} // a spare number for each descriptor of the parent whose file gets another one
@@ -120,7 +120,7 @@ func (s *Script) inheritDescriptors(l *List, parent *image.Origin, f *image.Fork
 }
 
 // openDescriptors gives a fork its own open files, and closes the script's.
-func (s *Script) openDescriptors(l *List, t *table, f *image.Fork) {
+func (s *Script) openDescriptors(l *cloneList, t *descriptorTable, f *image.Fork) {
 	const signalSetSize = 8
 	for _, d := range f.Descriptors {
 		var fd int

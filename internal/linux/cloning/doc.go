@@ -1,7 +1,7 @@
 // Package cloning turns the plain threads and forks of a restored process into lists of system calls that create them.
 // [drover/internal/linux/plain] says which tasks are plain.
 //
-// The package only computes. Start with Write. It is for x86-64.
+// The package only computes. Start with WriteScript. It is for x86-64.
 //
 // # The restore
 //

@@ -4,7 +4,7 @@
 // BPF programs at the root cgroup run in each connect(2), and in no other call. They know a cgroup by its depth and name.
 // So they also cover one that does not exist yet, and one that systemd makes anew at each restart, in which a program
 // connects before any process could attach to it. They stay attached when the process that has loaded them ends, and the
-// next Open replaces them.
+// next openConnectWatch replaces them.
 //
 // Cgroups have a hook for Unix sockets only from Linux 6.7. On older kernels a kprobe sees those connections while the
 // Watch is open, but cannot refuse them.

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// Attempt is a client's call of connect(2).
-type Attempt struct {
+// connectAttempt is a client's call of connect(2).
+type connectAttempt struct {
 	Client string
 	// At is ADDRESS:PORT, a path as the client has spelled it, or "@" and an abstract name.
 	At string
 }
 
-// attemptKey is an Attempt as the programs build it.
+// attemptKey is an connectAttempt as the programs build it.
 type attemptKey struct {
 	Client  uint64
 	IsUnix  uint32
@@ -51,8 +51,8 @@ func groupKeyOf(cgroup string) groupKey {
 // thisHost are the addresses by which a client means any server of its host.
 var thisHost = []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback(), netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 
-// Spellings returns the addresses that count as the same server's as at: "localhost" has two, and a client tries both.
-func Spellings(at netip.AddrPort) (all []netip.AddrPort) {
+// addressSpellings returns the addresses that count as the same server's as at: "localhost" has two, and a client tries both.
+func addressSpellings(at netip.AddrPort) (all []netip.AddrPort) {
 	isThisHost := false
 	for _, addr := range thisHost {
 		all = append(all, netip.AddrPortFrom(addr, at.Port()))
@@ -65,7 +65,7 @@ func Spellings(at netip.AddrPort) (all []netip.AddrPort) {
 }
 
 // keys returns the keys of all spellings of an attempt.
-func (a Attempt) keys() (all []attemptKey) {
+func (a connectAttempt) keys() (all []attemptKey) {
 	key := attemptKey{Client: idOf(a.Client)}
 	at, err := netip.ParseAddrPort(a.At)
 	if err != nil {
@@ -76,7 +76,7 @@ func (a Attempt) keys() (all []attemptKey) {
 		}
 		return []attemptKey{key}
 	}
-	for _, spelling := range Spellings(at) {
+	for _, spelling := range addressSpellings(at) {
 		addr := spelling.Addr().As16()
 		copy(key.Address[:], addr[:])
 		binary.BigEndian.PutUint16(key.Address[portAt:], at.Port())
@@ -85,11 +85,11 @@ func (a Attempt) keys() (all []attemptKey) {
 	return all
 }
 
-// at returns the Attempt.At of a key.
+// at returns the connectAttempt.At of a key.
 func (k attemptKey) at() string {
 	if k.IsUnix == 0 {
 		addr := netip.AddrFrom16([16]byte(k.Address[:portAt])).Unmap()
-		return Spellings(netip.AddrPortFrom(addr, binary.BigEndian.Uint16(k.Address[portAt:])))[0].String()
+		return addressSpellings(netip.AddrPortFrom(addr, binary.BigEndian.Uint16(k.Address[portAt:])))[0].String()
 	}
 	name := string(bytes.TrimRight(k.Address[:], "\x00"))
 	if abstract, is := strings.CutPrefix(name, "\x00"); is {

@@ -34,8 +34,8 @@ const maxDepth = 16
 
 // assembler writes programs for the running kernel.
 type assembler struct {
-	*kerneltypes.Types
-	maps
+	*kerneltypes.KernelTypes
+	connectMaps
 	rootID uint64 // of the cgroup from which depths count
 }
 

@@ -15,21 +15,21 @@ import (
 	"drover/internal/linux/kerneltypes"
 )
 
-// Rules say whose connections are seen, and which are refused.
-type Rules struct {
+// connectRules say whose connections are seen, and which are refused.
+type connectRules struct {
 	// Clients has a name for each cgroup, by its path below the root. It covers the cgroups below that too.
 	Clients map[string]string
-	Barred  []Attempt
+	Barred  []connectAttempt
 }
 
-// Seen is an attempt that was made at least once.
-type Seen struct {
-	Attempt
+// connectSeen is an attempt that was made at least once.
+type connectSeen struct {
+	connectAttempt
 	Barred bool
 }
 
-// maps are shared by a Watch's programs.
-type maps struct {
+// connectMaps are shared by a connectWatch's programs.
+type connectMaps struct {
 	groups   *ebpf.Map // the id of a client, by groupKey
 	barred   *ebpf.Map // a set of attemptKey
 	attempts *ebpf.Map // passed or refused, by attemptKey
@@ -43,9 +43,9 @@ const (
 
 var hooks = []ebpf.AttachType{ebpf.AttachCGroupInet4Connect, ebpf.AttachCGroupInet6Connect, ebpf.AttachCgroupUnixConnect}
 
-// Watch is a set of attached programs. It is not safe for concurrent use.
-type Watch struct {
-	maps
+// connectWatch is a set of attached programs. It is not safe for concurrent use.
+type connectWatch struct {
+	connectMaps
 	// BarsUnix is false if barred connections to Unix sockets are only seen.
 	BarsUnix bool
 
@@ -53,7 +53,7 @@ type Watch struct {
 	name    string // of its programs
 	probe   link.Link
 	clients map[uint64]string
-	earlier []Seen // by the programs that it has replaced
+	earlier []connectSeen // by the programs that it has replaced
 
 	hasGroups map[groupKey]uint64
 	hasBarred map[attemptKey]uint64
@@ -61,9 +61,9 @@ type Watch struct {
 
 func programName(owner string) string { return fmt.Sprintf("drover_%08x", uint32(idOf(owner))) }
 
-// Open attaches the programs to the cgroup root, in place of those of an earlier Watch with that owner.
-func Open(root, owner string, rules Rules) (_ *Watch, err error) {
-	w := &Watch{name: programName(owner), hasGroups: map[groupKey]uint64{}, hasBarred: map[attemptKey]uint64{}}
+// openConnectWatch attaches the programs to the cgroup root, in place of those of an earlier connectWatch with that owner.
+func openConnectWatch(root, owner string, rules connectRules) (_ *connectWatch, err error) {
+	w := &connectWatch{name: programName(owner), hasGroups: map[groupKey]uint64{}, hasBarred: map[attemptKey]uint64{}}
 	if w.root, err = os.Open(root); err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func Open(root, owner string, rules Rules) (_ *Watch, err error) {
 	}
 	earlier := w.attached()
 	defer closeAll(earlier)
-	if err := w.attach(assembler{kerneltypes.New(), w.maps, st.Ino}); err != nil {
+	if err := w.attach(assembler{kerneltypes.NewKernelTypes(), w.connectMaps, st.Ino}); err != nil {
 		return nil, err
 	}
 	err = w.detach(earlier)
@@ -94,7 +94,7 @@ func Open(root, owner string, rules Rules) (_ *Watch, err error) {
 	return w, err
 }
 
-func (w *Watch) makeMaps() (err error) {
+func (w *connectWatch) makeMaps() (err error) {
 	newMap := func(name string, keySize, valueSize uint32) *ebpf.Map {
 		m, failed := ebpf.NewMap(&ebpf.MapSpec{
 			Name: name, Type: ebpf.Hash, KeySize: keySize, ValueSize: valueSize, MaxEntries: maxEntries, Flags: unix.BPF_F_NO_PREALLOC,
@@ -108,7 +108,7 @@ func (w *Watch) makeMaps() (err error) {
 	return err
 }
 
-func (w *Watch) attach(a assembler) error {
+func (w *connectWatch) attach(a assembler) error {
 	addresses := []asm.Instructions{connect4(), connect6()}
 	if _, _, w.BarsUnix = a.Bits("bpf_sock_addr_kern", "uaddrlen"); w.BarsUnix {
 		addresses = append(addresses, a.connectUnix())
@@ -158,8 +158,8 @@ func closeAll(all []attachment) {
 	}
 }
 
-// attached opens the programs at the root that have the Watch's name.
-func (w *Watch) attached() (all []attachment) {
+// attached opens the programs at the root that have the connectWatch's name.
+func (w *connectWatch) attached() (all []attachment) {
 	for _, hook := range hooks {
 		found, err := link.QueryPrograms(link.QueryOptions{Target: int(w.root.Fd()), Attach: hook})
 		if err != nil {
@@ -180,15 +180,15 @@ func (w *Watch) attached() (all []attachment) {
 	return all
 }
 
-func (w *Watch) detach(all []attachment) (err error) {
+func (w *connectWatch) detach(all []attachment) (err error) {
 	for _, a := range all {
 		err = errors.Join(err, link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(w.root.Fd()), Program: a.Program, Attach: a.hook}))
 	}
 	return err
 }
 
-// takeFrom returns what an earlier Watch's program has seen.
-func (w *Watch) takeFrom(prog *ebpf.Program) (all []Seen) {
+// takeFrom returns what an earlier connectWatch's program has seen.
+func (w *connectWatch) takeFrom(prog *ebpf.Program) (all []connectSeen) {
 	info, err := prog.Info()
 	if err != nil {
 		return nil
@@ -208,7 +208,7 @@ func (w *Watch) takeFrom(prog *ebpf.Program) (all []Seen) {
 }
 
 // Set replaces the rules.
-func (w *Watch) Set(rules Rules) error {
+func (w *connectWatch) Set(rules connectRules) error {
 	groups, barred := map[groupKey]uint64{}, map[attemptKey]uint64{}
 	w.clients = map[uint64]string{}
 	for cgroup, client := range rules.Clients {
@@ -247,13 +247,13 @@ func fill[K comparable](m *ebpf.Map, has, want map[K]uint64) error {
 }
 
 // Take returns the attempts since its last call.
-func (w *Watch) Take() []Seen {
+func (w *connectWatch) Take() []connectSeen {
 	all := slices.Concat(w.earlier, w.take(w.attempts))
 	w.earlier = nil
 	return all
 }
 
-func (w *Watch) take(attempts *ebpf.Map) (all []Seen) {
+func (w *connectWatch) take(attempts *ebpf.Map) (all []connectSeen) {
 	var key attemptKey
 	var verdict uint32
 	taken := map[attemptKey]uint32{}
@@ -263,14 +263,14 @@ func (w *Watch) take(attempts *ebpf.Map) (all []Seen) {
 	for key, verdict := range taken {
 		_ = attempts.Delete(key) // likewise
 		if client := w.clients[key.Client]; client != "" {
-			all = append(all, Seen{Attempt{client, key.at()}, verdict == refused})
+			all = append(all, connectSeen{connectAttempt{client, key.at()}, verdict == refused})
 		}
 	}
 	return all
 }
 
 // Close leaves the programs at the root, with their rules.
-func (w *Watch) Close() {
+func (w *connectWatch) Close() {
 	if w.probe != nil {
 		w.probe.Close()
 	}
@@ -280,8 +280,8 @@ func (w *Watch) Close() {
 	w.root.Close()
 }
 
-// Remove detaches the programs that any Watch with that owner has left at the root.
-func Remove(root, owner string) error {
+// removeConnectWatch detaches the programs that any connectWatch with that owner has left at the root.
+func removeConnectWatch(root, owner string) error {
 	dir, err := os.Open(root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -289,7 +289,7 @@ func Remove(root, owner string) error {
 		return err
 	}
 	defer dir.Close()
-	w := &Watch{root: dir, name: programName(owner)}
+	w := &connectWatch{root: dir, name: programName(owner)}
 	all := w.attached()
 	defer closeAll(all)
 	return w.detach(all)

@@ -85,9 +85,9 @@ func listen(t *testing.T, network, address string) net.Listener {
 	return l
 }
 
-func open(t *testing.T, root string, rules Rules) *Watch {
+func open(t *testing.T, root string, rules connectRules) *connectWatch {
 	t.Helper()
-	w, err := Open(root, "test", rules)
+	w, err := openConnectWatch(root, "test", rules)
 	if err != nil {
 		t.Fatalf("%+v", err)
 	}
@@ -95,8 +95,8 @@ func open(t *testing.T, root string, rules Rules) *Watch {
 	return w
 }
 
-func sorted(all []Seen) []Seen {
-	return slices.Compact(slices.SortedFunc(slices.Values(all), func(a, b Seen) int { return strings.Compare(a.At, b.At) }))
+func sorted(all []connectSeen) []connectSeen {
+	return slices.Compact(slices.SortedFunc(slices.Values(all), func(a, b connectSeen) int { return strings.Compare(a.At, b.At) }))
 }
 
 func TestConnectionsAreSeenAndRefusedInCgroupsThatComeAndGo(t *testing.T) {
@@ -106,7 +106,7 @@ func TestConnectionsAreSeenAndRefusedInCgroupsThatComeAndGo(t *testing.T) {
 	listen(t, "unix", abstract)
 	at := "127.0.0.1:" + port
 	servers := []string{"tcp=" + at, "unix=" + path, "unix=" + abstract}
-	rules := Rules{Clients: map[string]string{"/system.slice/app.service": "app"}}
+	rules := connectRules{Clients: map[string]string{"/system.slice/app.service": "app"}}
 	w := open(t, root, rules)
 
 	dial(t, root, "system.slice/other.service", servers...)
@@ -116,14 +116,14 @@ func TestConnectionsAreSeenAndRefusedInCgroupsThatComeAndGo(t *testing.T) {
 		t.Errorf("other programs and datagrams count: %v", seen)
 	}
 	made, _ := dial(t, root, "system.slice/app.service/worker", servers...)
-	want := []Seen{{Attempt{"app", path}, false}, {Attempt{"app", at}, false}, {Attempt{"app", abstract}, false}}
+	want := []connectSeen{{connectAttempt{"app", path}, false}, {connectAttempt{"app", at}, false}, {connectAttempt{"app", abstract}, false}}
 	if seen := sorted(w.Take()); !slices.Equal(seen, want) || slices.Contains(made, false) {
 		t.Errorf("seen are %v, and made %v; want %v", seen, made, want)
 	}
 
 	for i := range want {
 		want[i].Barred = true
-		rules.Barred = append(rules.Barred, want[i].Attempt)
+		rules.Barred = append(rules.Barred, want[i].connectAttempt)
 	}
 	if err := w.Set(rules); err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestConnectionsAreSeenAndRefusedInCgroupsThatComeAndGo(t *testing.T) {
 
 func TestTheProgramsOutliveTheirWatchUntilTheyAreRemoved(t *testing.T) {
 	root, at := newRoot(t), listen(t, "tcp4", "127.0.0.1:0").Addr().String()
-	rules := Rules{Clients: map[string]string{"app": "app"}, Barred: []Attempt{{"app", at}}}
+	rules := connectRules{Clients: map[string]string{"app": "app"}, Barred: []connectAttempt{{"app", at}}}
 	open(t, root, rules).Close()
 	if made, _ := dial(t, root, "app", "tcp="+at); made[0] {
 		t.Error("the bar has ended with its watch")
@@ -155,7 +155,7 @@ func TestTheProgramsOutliveTheirWatchUntilTheyAreRemoved(t *testing.T) {
 	if made, _ := dial(t, root, "app", "tcp="+at); !made[0] {
 		t.Error("the earlier watch's bar is still there")
 	}
-	if err := Remove(root, "test"); err != nil || len(w.attached()) > 0 {
+	if err := removeConnectWatch(root, "test"); err != nil || len(w.attached()) > 0 {
 		t.Errorf("programs are left: %v", err)
 	}
 }

@@ -16,8 +16,8 @@ const (
 	freeInodes = 1000
 )
 
-// Full reports whether the disk of dir has almost no space or no inodes left. It is false if the kernel does not tell.
-func Full(dir string) bool {
+// DiskIsFull reports whether the disk of dir has almost no space or no inodes left. It is false if the kernel does not tell.
+func DiskIsFull(dir string) bool {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) != nil {
 		return false
@@ -26,8 +26,8 @@ func Full(dir string) bool {
 	return disk.Bavail*block < min(disk.Blocks*block/freeShare, freeBytes) || disk.Ffree < min(disk.Files/freeShare, freeInodes)
 }
 
-// Problem says that the disk of dir is full. harm is what follows once nothing can be written.
-func Problem(dir, harm string) reason.Reason {
+// DiskProblem says that the disk of dir is full. harm is what follows once nothing can be written.
+func DiskProblem(dir, harm string) reason.Reason {
 	return reason.New(reason.DiskFull, "the disk of %s is full, or nearly so; without room there %s", dir, harm).
 		WithCommand("enlarge that disk, or free space and inodes on it, but delete nothing in %s; there, df %[1]s and df -i %[1]s show what is left",
 			workload.ShellWord(dir))

@@ -29,7 +29,7 @@ func TestADiskIsFullWithoutSpaceOrWithoutInodes(t *testing.T) {
 
 	big := filepath.Join(dir, "big")
 	for size, full := range map[int]bool{0: false, 4 << 20 * 95 / 100: false, 4 << 20 * 99 / 100: true} {
-		if must(os.WriteFile(big, make([]byte, size), 0o600)); Full(dir) != full {
+		if must(os.WriteFile(big, make([]byte, size), 0o600)); DiskIsFull(dir) != full {
 			t.Errorf("with %d bytes on it, full is %t", size, !full)
 		}
 	}
@@ -37,13 +37,13 @@ func TestADiskIsFullWithoutSpaceOrWithoutInodes(t *testing.T) {
 	for i := range 98 {
 		must(os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), nil, 0o600))
 	}
-	if !Full(dir) {
+	if !DiskIsFull(dir) {
 		t.Error("with one inode left, it is not full")
 	}
 }
 
 func TestTheAdviceForAFullDiskWorksAsPrinted(t *testing.T) {
-	if why := Problem("/var/my state", "it stops"); why.Code != reason.DiskFull || !strings.Contains(why.Command, "df -i '/var/my state'") {
+	if why := DiskProblem("/var/my state", "it stops"); why.Code != reason.DiskFull || !strings.Contains(why.Command, "df -i '/var/my state'") {
 		t.Errorf("the problem is %+v", why)
 	}
 }

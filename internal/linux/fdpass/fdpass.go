@@ -14,24 +14,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Send writes one packet with copies of the descriptors.
-func Send(c *net.UnixConn, data []byte, fds ...int) error {
+// SendFDs writes one packet with copies of the descriptors.
+func SendFDs(c *net.UnixConn, data []byte, fds ...int) error {
 	_, _, err := c.WriteMsgUnix(data, rights(fds), nil)
 	return err
 }
 
-// SendFiles is Send for open files. It calls their Fd method, which can switch them to blocking mode.
+// SendFiles is SendFDs for open files. It calls their Fd method, which can switch them to blocking mode.
 func SendFiles(c *net.UnixConn, data []byte, files ...*os.File) error {
 	defer runtime.KeepAlive(files)
 	fds := make([]int, len(files))
 	for i, f := range files {
 		fds[i] = int(f.Fd())
 	}
-	return Send(c, data, fds...)
+	return SendFDs(c, data, fds...)
 }
 
-// TrySend is Send without waiting: it returns unix.EAGAIN if the socket's buffer is full.
-func TrySend(c *net.UnixConn, data []byte, fds ...int) error {
+// TrySendFDs is SendFDs without waiting: it returns unix.EAGAIN if the socket's buffer is full.
+func TrySendFDs(c *net.UnixConn, data []byte, fds ...int) error {
 	return osfile.Control(c, func(fd int) error {
 		_, err := unix.SendmsgN(fd, data, rights(fds), nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 		return err
@@ -45,29 +45,29 @@ func rights(fds []int) []byte {
 	return unix.UnixRights(fds...)
 }
 
-// Packet is a received packet.
-type Packet struct {
-	Data      []byte // a prefix of the buffer given to Receive
+// filePacket is a received packet.
+type filePacket struct {
+	Data      []byte // a prefix of the buffer given to ReceiveFDs
 	FDs       []int  // close-on-exec; the caller must close them
 	Truncated bool   // data or descriptors did not fit and were dropped
 }
 
-// Receive reads one packet into buf, with space for at least maxFDs descriptors. Alignment can leave space for one
+// ReceiveFDs reads one packet into buf, with space for at least maxFDs descriptors. Alignment can leave space for one
 // more. On error there are no descriptors to close.
-func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
+func ReceiveFDs(c *net.UnixConn, buf []byte, maxFDs int) (filePacket, error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFDs))
 	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob) // passes MSG_CMSG_CLOEXEC
 	if mayBeEarly(err) {
 		n, oobn, flags, _, err = c.ReadMsgUnix(buf, oob)
 	}
 	if err != nil {
-		return Packet{}, err
+		return filePacket{}, err
 	}
 	messages, err := unix.ParseSocketControlMessage(oob[:oobn])
 	if err != nil {
-		return Packet{}, fmt.Errorf("read descriptors: %w", err)
+		return filePacket{}, fmt.Errorf("read descriptors: %w", err)
 	}
-	p := Packet{Data: buf[:n], Truncated: flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0}
+	p := filePacket{Data: buf[:n], Truncated: flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0}
 	for _, m := range messages {
 		if fds, err := unix.ParseUnixRights(&m); err == nil { // other control messages are ignored
 			p.FDs = append(p.FDs, fds...)
@@ -76,8 +76,8 @@ func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
 	return p, nil
 }
 
-// Read reads one packet that has no descriptors.
-func Read(c net.Conn, buf []byte) (int, error) {
+// ReadMessage reads one packet that has no descriptors.
+func ReadMessage(c net.Conn, buf []byte) (int, error) {
 	n, err := c.Read(buf)
 	if mayBeEarly(err) {
 		return c.Read(buf)
@@ -93,7 +93,7 @@ func Read(c net.Conn, buf []byte) (int, error) {
 func mayBeEarly(err error) bool { return errors.Is(err, unix.ECONNRESET) || errors.Is(err, io.EOF) }
 
 // Files wraps the descriptors in files, which then own them. Call it at most once.
-func (p Packet) Files() (files []*os.File) {
+func (p filePacket) Files() (files []*os.File) {
 	for _, fd := range p.FDs {
 		files = append(files, os.NewFile(uintptr(fd), "received"))
 	}

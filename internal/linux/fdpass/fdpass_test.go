@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func must(t *testing.T, err error) {
+func passMust(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -20,10 +20,10 @@ func must(t *testing.T, err error) {
 
 func pair(t *testing.T) (ends [2]*net.UnixConn) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
-	must(t, err)
-	for i, f := range (Packet{FDs: fds[:]}).Files() {
+	passMust(t, err)
+	for i, f := range (filePacket{FDs: fds[:]}).Files() {
 		c, err := net.FileConn(f)
-		must(t, errors.Join(err, f.Close()))
+		passMust(t, errors.Join(err, f.Close()))
 		t.Cleanup(func() { c.Close() })
 		ends[i] = c.(*net.UnixConn)
 	}
@@ -33,24 +33,24 @@ func pair(t *testing.T) (ends [2]*net.UnixConn) {
 func TestAPacketArrivesWholeOrIsMarkedTruncated(t *testing.T) {
 	ends := pair(t)
 	dir, err := os.Open(t.TempDir())
-	must(t, err)
+	passMust(t, err)
 	defer dir.Close()
 	sent, err := dir.Stat()
-	must(t, err)
+	passMust(t, err)
 	for _, c := range []struct {
 		data      string
 		files     int
 		truncated bool
 	}{{"ab", 0, false}, {"ab", 2, false}, {"abc", 1, true}, {"ab", 3, true}} {
-		must(t, SendFiles(ends[0], []byte(c.data), slices.Repeat([]*os.File{dir}, c.files)...))
-		p, err := Receive(ends[1], make([]byte, 2), 2)
-		must(t, err)
+		passMust(t, SendFiles(ends[0], []byte(c.data), slices.Repeat([]*os.File{dir}, c.files)...))
+		p, err := ReceiveFDs(ends[1], make([]byte, 2), 2)
+		passMust(t, err)
 		if string(p.Data) != "ab" || len(p.FDs) != min(c.files, 2) || p.Truncated != c.truncated {
 			t.Errorf("sent %+v, got %+v", c, p)
 		}
 		for _, f := range p.Files() {
 			got, err := f.Stat()
-			must(t, err)
+			passMust(t, err)
 			if flags, _ := unix.FcntlInt(f.Fd(), unix.F_GETFD, 0); flags != unix.FD_CLOEXEC || !os.SameFile(got, sent) {
 				t.Errorf("got %v with flags %#x", got, flags)
 			}
@@ -63,7 +63,7 @@ func TestTrySendDoesNotWaitForAReader(t *testing.T) {
 	ends := pair(t)
 	var err error
 	for err == nil {
-		err = TrySend(ends[0], make([]byte, 1024))
+		err = TrySendFDs(ends[0], make([]byte, 1024))
 	}
 	if !errors.Is(err, unix.EAGAIN) {
 		t.Errorf("got %v", err)
@@ -72,8 +72,8 @@ func TestTrySendDoesNotWaitForAReader(t *testing.T) {
 
 func TestALastPacketArrivesAlthoughItsSenderLeftOneUnread(t *testing.T) {
 	ends := pair(t)
-	must(t, errors.Join(Send(ends[0], []byte("cancel")), Send(ends[1], []byte("done")), ends[1].Close()))
-	if p, err := Receive(ends[0], make([]byte, 8), 1); err != nil || string(p.Data) != "done" {
+	passMust(t, errors.Join(SendFDs(ends[0], []byte("cancel")), SendFDs(ends[1], []byte("done")), ends[1].Close()))
+	if p, err := ReceiveFDs(ends[0], make([]byte, 8), 1); err != nil || string(p.Data) != "done" {
 		t.Errorf("%q has come: %v", p.Data, err)
 	}
 }
@@ -81,14 +81,14 @@ func TestALastPacketArrivesAlthoughItsSenderLeftOneUnread(t *testing.T) {
 // An empty packet reads as EOF, as does a race that the kernel loses with the other end's closing.
 func TestAnEndThatIsToldEarlyLosesNoPacket(t *testing.T) {
 	for name, read := range map[string]func(*net.UnixConn, []byte) (int, error){
-		"Read": func(c *net.UnixConn, b []byte) (int, error) { return Read(c, b) },
+		"Read": func(c *net.UnixConn, b []byte) (int, error) { return ReadMessage(c, b) },
 		"Receive": func(c *net.UnixConn, b []byte) (int, error) {
-			p, err := Receive(c, b, 1)
+			p, err := ReceiveFDs(c, b, 1)
 			return len(p.Data), err
 		},
 	} {
 		ends, b := pair(t), make([]byte, 2)
-		must(t, errors.Join(Send(ends[0], nil), Send(ends[0], []byte("a")), ends[0].Close()))
+		passMust(t, errors.Join(SendFDs(ends[0], nil), SendFDs(ends[0], []byte("a")), ends[0].Close()))
 		if n, err := read(ends[1], b); n != 1 || err != nil {
 			t.Errorf("%s of the last packet: %d bytes, %v", name, n, err)
 		}

@@ -1,10 +1,10 @@
 // Package forklink is the connection between the injector that clones a tree's plain forks and the filler of their
 // memory:
 //
-//  1. While CRIU restores the parents, the injector sends an Offer. The filler finds the equal pages in it.
-//  2. When CRIU holds them, the injector sends Fill. The filler answers Shared, puts those pages into the parents, and
-//     sends Filled.
-//  3. The injector clones the forks. Each sends a Userfaultfd for its other pages.
+//  1. While CRIU restores the parents, the injector sends an LinkOffer. The filler finds the equal pages in it.
+//  2. When CRIU holds them, the injector sends LinkFill. The filler answers LinkShared, puts those pages into the parents, and
+//     sends LinkFilled.
+//  3. The injector clones the forks. Each sends a LinkUserfaultfd for its other pages.
 //
 // Both ends are the same program. [drover/internal/linux/cloning] describes the rest of the restore.
 //

@@ -17,50 +17,50 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// Kind is the first byte of a packet.
-type Kind byte
+// LinkKind is the first byte of a packet.
+type LinkKind byte
 
-// The kinds of packet. Offer and Shared carry Pages. A Userfaultfd has no such byte: it is a pid in four, and carries the descriptor.
+// The kinds of packet. Offer and LinkShared carry ForkPages. A Userfaultfd has no such byte: it is a pid in four, and carries the descriptor.
 const (
-	Userfaultfd Kind = iota
-	Offer
-	Fill
-	Shared
-	Filled
+	LinkUserfaultfd LinkKind = iota
+	LinkOffer
+	LinkFill
+	LinkShared
+	LinkFilled
 )
 
-// Pages has sorted ranges of anonymous memory, by the pid of a parent and then of its fork.
-type Pages map[int]map[int][]image.Range
+// ForkPages has sorted ranges of anonymous memory, by the pid of a parent and then of its fork.
+type ForkPages map[int]map[int][]image.Range
 
-// Packet is what Receive returns.
-type Packet struct {
-	Kind
-	Pages Pages
+// linkPacket is what Receive returns.
+type linkPacket struct {
+	LinkKind
+	Pages ForkPages
 	Pid   uint32
-	FD    int // of a Userfaultfd; the caller closes it
+	FD    int // of a LinkUserfaultfd; the caller closes it
 }
 
-// Link is one end of the connection.
-type Link struct{ *net.UnixConn }
+// ForkLink is one end of the connection.
+type ForkLink struct{ *net.UnixConn }
 
-// Open returns the Link of a socket, whose descriptor it closes.
-func Open(socket *os.File) (Link, error) {
+// OpenForkLink returns the ForkLink of a socket, whose descriptor it closes.
+func OpenForkLink(socket *os.File) (ForkLink, error) {
 	defer socket.Close()
 	conn, err := net.FileConn(socket)
 	if err != nil {
-		return Link{}, err
+		return ForkLink{}, err
 	}
 	c, is := conn.(*net.UnixConn)
 	if !is {
-		return Link{}, errors.Join(errors.New("it is no unix socket"), conn.Close())
+		return ForkLink{}, errors.Join(errors.New("it is no unix socket"), conn.Close())
 	}
-	return Link{c}, nil
+	return ForkLink{c}, nil
 }
 
 // Send sends a packet. pages may be nil.
-func (l Link) Send(kind Kind, pages Pages) error {
+func (l ForkLink) Send(kind LinkKind, pages ForkPages) error {
 	if len(pages) == 0 {
-		return fdpass.Send(l.UnixConn, []byte{byte(kind)})
+		return fdpass.SendFDs(l.UnixConn, []byte{byte(kind)})
 	}
 	file, err := osfile.InMemory("pages")
 	if err != nil {
@@ -76,22 +76,22 @@ func (l Link) Send(kind Kind, pages Pages) error {
 const pidSize = 4
 
 // Receive waits for a packet. It returns io.EOF when the other end is closed.
-func (l Link) Receive() (Packet, error) {
-	got, err := fdpass.Receive(l.UnixConn, make([]byte, pidSize), 1)
+func (l ForkLink) Receive() (linkPacket, error) {
+	got, err := fdpass.ReceiveFDs(l.UnixConn, make([]byte, pidSize), 1)
 	if len(got.Data) == pidSize && len(got.FDs) == 1 {
-		return Packet{Pid: binary.NativeEndian.Uint32(got.Data), FD: got.FDs[0]}, nil
+		return linkPacket{Pid: binary.NativeEndian.Uint32(got.Data), FD: got.FDs[0]}, nil
 	}
 	files := got.Files()
 	defer osfile.CloseAll(files)
 	switch {
 	case err != nil:
-		return Packet{}, err
+		return linkPacket{}, err
 	case len(got.Data) == 0:
-		return Packet{}, io.EOF
-	case len(got.Data) != 1 || got.Truncated || Kind(got.Data[0]) == Userfaultfd:
-		return Packet{}, fmt.Errorf("the packet %#x lacks its descriptor", got.Data)
+		return linkPacket{}, io.EOF
+	case len(got.Data) != 1 || got.Truncated || LinkKind(got.Data[0]) == LinkUserfaultfd:
+		return linkPacket{}, fmt.Errorf("the packet %#x lacks its descriptor", got.Data)
 	}
-	p := Packet{Kind: Kind(got.Data[0])}
+	p := linkPacket{LinkKind: LinkKind(got.Data[0])}
 	if len(files) > 0 {
 		err = gob.NewDecoder(io.NewSectionReader(files[0], 0, math.MaxInt64)).Decode(&p.Pages)
 	}
@@ -99,22 +99,22 @@ func (l Link) Receive() (Packet, error) {
 }
 
 // Await receives a packet that must be of one kind.
-func (l Link) Await(kind Kind) (Pages, error) {
+func (l ForkLink) Await(kind LinkKind) (ForkPages, error) {
 	p, err := l.Receive()
-	if err == nil && p.Kind != kind {
-		err = fmt.Errorf("packet %d has come in place of %d", p.Kind, kind)
+	if err == nil && p.LinkKind != kind {
+		err = fmt.Errorf("packet %d has come in place of %d", p.LinkKind, kind)
 	}
 	return p.Pages, err
 }
 
-// Forward passes on the Userfaultfds that arrive at another Link, until that ends.
-func (l Link) Forward(from Link) {
+// Forward passes on the Userfaultfds that arrive at another ForkLink, until that ends.
+func (l ForkLink) Forward(from ForkLink) {
 	for {
 		p, err := from.Receive()
-		if err != nil || p.Kind != Userfaultfd {
+		if err != nil || p.LinkKind != LinkUserfaultfd {
 			return
 		}
-		_ = fdpass.Send(l.UnixConn, binary.NativeEndian.AppendUint32(nil, p.Pid), p.FD) // a filler that lacks one does not vouch
+		_ = fdpass.SendFDs(l.UnixConn, binary.NativeEndian.AppendUint32(nil, p.Pid), p.FD) // a filler that lacks one does not vouch
 		unix.Close(p.FD)
 	}
 }

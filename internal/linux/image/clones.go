@@ -35,7 +35,7 @@ type Thread struct {
 type Context struct {
 	// Registers is a struct user_regs_struct. An interrupted call is rewound, as in CRIU's images.
 	Registers [27]uint64
-	Vectors   []byte // the used part of an area in the layout of xsave.Here
+	Vectors   []byte // the used part of an area in the layout of xsave.XSaveHere
 	Blocked   uint64 // signals
 	Rseq      Rseq
 }

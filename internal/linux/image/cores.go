@@ -48,9 +48,9 @@ var (
 // legacyFields are the numbers at the start of an xsave area, in the order of a user_x86_fpregs_entry. x87 and sse are the
 // registers that follow.
 var (
-	legacyFields = []xsave.Component{{Offset: 0, Size: 2}, {Offset: 2, Size: 2}, {Offset: 4, Size: 2}, {Offset: 6, Size: 2},
+	legacyFields = []xsave.XSaveComponent{{Offset: 0, Size: 2}, {Offset: 2, Size: 2}, {Offset: 4, Size: 2}, {Offset: 6, Size: 2},
 		{Offset: 8, Size: 8}, {Offset: 16, Size: 8}, {Offset: 24, Size: 4}, {Offset: 28, Size: 4}}
-	x87, sse = xsave.Component{Offset: 32, Size: 128}, xsave.Component{Offset: 160, Size: 256}
+	x87, sse = xsave.XSaveComponent{Offset: 32, Size: 128}, xsave.XSaveComponent{Offset: 160, Size: 256}
 )
 
 // laterFields are the fields of a user_x86_xsave_entry, with the bit of their component and the size of their numbers.
@@ -59,7 +59,7 @@ var laterFields = []struct {
 	bit, size int
 }{{2, 2, 4}, {3, 3, 8}, {4, 4, 8}, {5, 5, 8}, {6, 6, 8}, {7, 7, 8}, {8, 9, 4}}
 
-func partOf(area []byte, c xsave.Component) []byte { return area[c.Offset:][:c.Size] }
+func partOf(area []byte, c xsave.XSaveComponent) []byte { return area[c.Offset:][:c.Size] }
 
 // model is the first thread of a family. A plain task has all of it that a Thread lacks.
 type model struct {
@@ -128,7 +128,7 @@ func encodeVectors(area []byte) message {
 	m.words(vectorsSSE, partOf(area, sse), 4)
 	later.number(1, binary.LittleEndian.Uint64(area[xsave.LegacySize:]))
 	for _, f := range laterFields {
-		later.words(f.field, partOf(area, xsave.Here().Components[f.bit]), f.size)
+		later.words(f.field, partOf(area, xsave.XSaveHere().Components[f.bit]), f.size)
 	}
 	m.bytes(vectorsLater, later)
 	return m
@@ -196,7 +196,7 @@ func decodeRseq(f fields) Rseq { return Rseq{f.number(1), uint32(f.number(2)), u
 
 // decodeVectors returns nil if the registers do not fit this host. Like CRIU, it drops the components that this host lacks.
 func decodeVectors(entry []byte) []byte {
-	here := xsave.Here()
+	here := xsave.XSaveHere()
 	scratch, _ := scratchFields.Get().(*fields)
 	f, _ := parseInto(*scratch, entry)
 	defer func() { *scratch = f; scratchFields.Put(scratch) }()

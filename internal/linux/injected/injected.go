@@ -8,8 +8,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Link is the target of a userfaultfd's link in /proc/PID/fd.
-const Link = "anon_inode:[userfaultfd]"
+// UserfaultfdLink is the target of a userfaultfd's link in /proc/PID/fd.
+const UserfaultfdLink = "anon_inode:[userfaultfd]"
 
 // mark is a file status flag that userfaultfd(2) refuses and that has no effect on its files, so no program sets it.
 const mark = unix.O_APPEND
@@ -20,7 +20,7 @@ func Mark(fd int) error {
 	return err
 }
 
-// Is reports whether a descriptor of a process is a marked userfaultfd. link is its target in /proc/PID/fd.
-func Is(pid, fd int, link string) bool {
-	return link == Link && proc.FDInfo(pid, fd).OpenFlags()&mark != 0
+// IsMarked reports whether a descriptor of a process is a marked userfaultfd. link is its target in /proc/PID/fd.
+func IsMarked(pid, fd int, link string) bool {
+	return link == UserfaultfdLink && proc.FDInfo(pid, fd).OpenFlags()&mark != 0
 }

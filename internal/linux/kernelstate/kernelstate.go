@@ -96,7 +96,7 @@ var loaded = sync.OnceValues(func() (*reader, error) {
 // offset in the file's private_data.
 func load() (_ *reader, err error) {
 	const fd, offset, scratch = asm.R6, asm.R7, -8
-	t := kerneltypes.New()
+	t := kerneltypes.NewKernelTypes()
 	r := &reader{eventfdFlags: t.Offset("eventfd_ctx", "flags"), memoryFlags: t.Offset("mm_struct", "flags")}
 	code := slices.Concat(
 		asm.Instructions{asm.LoadMem(fd, asm.R1, 0, asm.DWord), asm.LoadMem(offset, asm.R1, 8, asm.DWord), asm.FnGetCurrentTask.Call()},

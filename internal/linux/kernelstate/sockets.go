@@ -94,7 +94,7 @@ var socketReader = sync.OnceValues(func() (*sockets, error) {
 })
 
 func loadSockets() (_ *sockets, err error) {
-	t := kerneltypes.New()
+	t := kerneltypes.NewKernelTypes()
 	k := &sockets{
 		toInode: []int32{t.Offset("sock", "sk_socket"), t.Offset("socket", "file"), t.Offset("file", "f_inode"), t.Offset("inode", "i_ino")},
 		group:   t.Offset("sock", "sk_reuseport_cb"),
@@ -131,7 +131,7 @@ func loadSockets() (_ *sockets, err error) {
 
 // followProgram returns the program behind follow. Its arguments are the descriptor, the mask, and offsets up to a
 // negative one.
-func followProgram(t *kerneltypes.Types) asm.Instructions {
+func followProgram(t *kerneltypes.KernelTypes) asm.Instructions {
 	const arguments, scratch = asm.R6, -8
 	code := slices.Concat(
 		asm.Instructions{asm.Mov.Reg(arguments, asm.R1), asm.FnGetCurrentTask.Call()},

@@ -12,21 +12,23 @@ import (
 	"github.com/cilium/ebpf/btf"
 )
 
-// Types looks types up. A lookup that fails returns zero and sets Err, so that a program is assembled in one expression.
-type Types struct {
+// KernelTypes looks types up. A lookup that fails returns zero and sets Err, so that a program is assembled in one expression.
+type KernelTypes struct {
 	Err error // what the kernel lacks
 
 	cache   *btf.Cache
 	modules []string
 }
 
-// New returns the types of the kernel and of the named modules. It reads them at the first lookup.
-func New(modules ...string) *Types { return &Types{cache: btf.NewCache(), modules: modules} }
+// NewKernelTypes returns the types of the kernel and of the named modules. It reads them at the first lookup.
+func NewKernelTypes(modules ...string) *KernelTypes {
+	return &KernelTypes{cache: btf.NewCache(), modules: modules}
+}
 
 // Cache returns what was read, for the loader of a program.
-func (t *Types) Cache() *btf.Cache { return t.cache }
+func (t *KernelTypes) Cache() *btf.Cache { return t.cache }
 
-func (t *Types) find(name string, into any) bool {
+func (t *KernelTypes) find(name string, into any) bool {
 	spec, err := t.cache.Kernel()
 	if err == nil {
 		err = spec.TypeByName(name, into)
@@ -45,7 +47,7 @@ func (t *Types) find(name string, into any) bool {
 }
 
 // Parameter returns the position of a function's parameter, from 0.
-func (t *Types) Parameter(function, name string) int16 {
+func (t *KernelTypes) Parameter(function, name string) int16 {
 	var f *btf.Func
 	if !t.find(function, &f) {
 		return 0
@@ -60,7 +62,7 @@ func (t *Types) Parameter(function, name string) int16 {
 }
 
 // Size returns the size of a struct.
-func (t *Types) Size(structure string) int32 {
+func (t *KernelTypes) Size(structure string) int32 {
 	var s *btf.Struct
 	if !t.find(structure, &s) {
 		return 0
@@ -69,7 +71,7 @@ func (t *Types) Size(structure string) int32 {
 }
 
 // Field returns the offset and size of the first of the named fields that a struct has. A name may have dots.
-func (t *Types) Field(structure string, names ...string) (offset int32, size int) {
+func (t *KernelTypes) Field(structure string, names ...string) (offset int32, size int) {
 	var s *btf.Struct
 	if !t.find(structure, &s) {
 		return 0, 0
@@ -85,13 +87,13 @@ func (t *Types) Field(structure string, names ...string) (offset int32, size int
 }
 
 // Offset is like Field, but returns only the offset.
-func (t *Types) Offset(structure string, names ...string) int32 {
+func (t *KernelTypes) Offset(structure string, names ...string) int32 {
 	offset, _ := t.Field(structure, names...)
 	return offset
 }
 
 // Bits returns the offset and size in bits of a field that a struct may lack. A name may have dots.
-func (t *Types) Bits(structure, name string) (offset, size uint32, has bool) {
+func (t *KernelTypes) Bits(structure, name string) (offset, size uint32, has bool) {
 	var s *btf.Struct
 	if !t.find(structure, &s) {
 		return 0, 0, false
@@ -141,7 +143,7 @@ func member(t btf.Type, name string) (btf.Member, bool) {
 }
 
 // Constant returns a value of an enum.
-func (t *Types) Constant(enum, name string) int32 {
+func (t *KernelTypes) Constant(enum, name string) int32 {
 	var e *btf.Enum
 	if !t.find(enum, &e) {
 		return 0
@@ -156,7 +158,7 @@ func (t *Types) Constant(enum, name string) int32 {
 
 // Read returns instructions that load a field of the struct that a register points to into R0. They use 8 bytes of the
 // stack at scratch.
-func (t *Types) Read(from asm.Register, structure, field string, scratch int16) asm.Instructions {
+func (t *KernelTypes) Read(from asm.Register, structure, field string, scratch int16) asm.Instructions {
 	offset, size := t.Field(structure, field)
 	if size == 4 {
 		return Load(from, offset, asm.Word, scratch)

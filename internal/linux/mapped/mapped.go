@@ -1,6 +1,6 @@
 // Package mapped reads files through memory that stays mapped: reading the same pages again costs neither a copy nor a page fault.
 //
-// Start with File.
+// Start with MappedFile.
 package mapped
 
 import (
@@ -30,11 +30,11 @@ var (
 	files atomic.Int64
 )
 
-// File is a mapping of the start of a file. The zero value maps nothing. The mapping keeps a deleted file alive.
-type File struct{ data []byte }
+// MappedFile is a mapping of the start of a file. The zero value maps nothing. The mapping keeps a deleted file alive.
+type MappedFile struct{ data []byte }
 
 // Cover maps at least size bytes of f. It may move the mapping, so it must not overlap with View.
-func (m *File) Cover(f *os.File, size int64) (err error) {
+func (m *MappedFile) Cover(f *os.File, size int64) (err error) {
 	if size <= int64(len(m.data)) {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (m *File) Cover(f *os.File, size int64) (err error) {
 
 // View calls use with the bytes in [from, to), which other processes may be changing. It returns false if the range is
 // not mapped, the file was truncated or the disk failed. It is safe for concurrent use.
-func (m *File) View(from, to int64, use func([]byte)) (ok bool) {
+func (m *MappedFile) View(from, to int64, use func([]byte)) (ok bool) {
 	if to > int64(len(m.data)) {
 		return false
 	}
@@ -77,15 +77,15 @@ func (m *File) View(from, to int64, use func([]byte)) (ok bool) {
 }
 
 // Touch faults in the pages of [from, to) ahead of View. Avoid the holes of a memory file, which it would allocate.
-func (m *File) Touch(from, to int64) {
+func (m *MappedFile) Touch(from, to int64) {
 	from -= from % int64(os.Getpagesize())
 	if to = min(to, int64(len(m.data))); from < to {
 		_ = unix.Madvise(m.data[from:to], unix.MADV_POPULATE_READ) // on failure (before Linux 5.14, say) View faults them in
 	}
 }
 
-// Close unmaps the file. It is idempotent, and the File can be reused.
-func (m *File) Close() {
+// Close unmaps the file. It is idempotent, and the MappedFile can be reused.
+func (m *MappedFile) Close() {
 	if m.data != nil {
 		_ = unix.Munmap(m.data) // fails only for what is not mapped
 		m.data = nil

@@ -14,7 +14,7 @@ func TestAFileIsReadAsItIsNow(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	var m File
+	var m MappedFile
 	defer m.Close()
 	shows := func(from int64, want string) {
 		t.Helper()
@@ -56,7 +56,7 @@ func TestNoMoreFilesAreMappedThanTheProcessCanBear(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	all := make([]File, Most+1)
+	all := make([]MappedFile, Most+1)
 	for i := range all {
 		defer all[i].Close()
 		if err := all[i].Cover(f, 1); (err != nil) != (i == Most) || err != nil && !errors.Is(err, ErrMost) {

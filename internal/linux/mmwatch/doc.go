@@ -1,7 +1,7 @@
 // Package mmwatch reports the changes of an address space that its soft-dirty bits miss. BPF programs note them in the
 // kernel, so the process is never stopped. It works on x86-64.
 //
-// It serves the softdirty tracker of [drover/engine/track]. Start with [Open].
+// It serves the softdirty tracker of [drover/engine/track]. Start with [OpenMMWatch].
 //
 // # What a soft-dirty bit misses
 //

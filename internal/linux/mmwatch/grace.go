@@ -19,7 +19,7 @@ import (
 // ErrNested refuses a process whose pid namespace could end while it waits.
 var ErrNested = errors.New("before Linux 6.9 it can hang the kernel outside the host's pid namespace, as in a container")
 
-// StayAttached reports whether the programs stay in the kernel from Probe or the first Open until this process ends.
+// StayAttached reports whether the programs stay in the kernel from ProbeMMWatch or the first OpenMMWatch until this process ends.
 // They do before Linux 6.9.
 func StayAttached() bool { return graceAwaitsNamespaces() }
 
@@ -46,9 +46,9 @@ const anchorName = "drover_anchor"
 // anchor keeps that map from the garbage collector.
 var anchor *ebpf.Map
 
-// Anchor lets processes in other pid namespaces use Open before Linux 6.9, by attaching programs of its own. Theirs are
+// MMAnchor lets processes in other pid namespaces use OpenMMWatch before Linux 6.9, by attaching programs of its own. Theirs are
 // then never the first or the last. It is for the init of a machine with test hosts: the caller must outlive them all.
-func Anchor() (err error) {
+func MMAnchor() (err error) {
 	if !graceAwaitsNamespaces() || anchor != nil {
 		return nil
 	}

@@ -20,7 +20,7 @@ import (
 
 const (
 	mostSpaces = 1 << 15
-	// mostEvents limits the different events that the kernel keeps for all address spaces, and those that a Watch keeps.
+	// mostEvents limits the different events that the kernel keeps for all address spaces, and those that a MMWatch keeps.
 	mostEvents = 1 << 16
 	perBatch   = 1 << 10
 	// attachLimit bounds the wait for a grace period, which a pid namespace that cannot end holds up.
@@ -28,15 +28,15 @@ const (
 )
 
 // listener has the programs in the kernel. A process has one. They cost each page fault of the host a little, so it
-// ends with the last Watch, unless StayAttached.
+// ends with the last MMWatch, unless StayAttached.
 type listener struct {
-	maps
+	mmWatchMaps
 	identifier *ebpf.Program
 	programs   []*ebpf.Program
 	owned      []io.Closer
 
 	mu      sync.Mutex
-	watches map[uint64]*Watch // by mm
+	watches map[uint64]*MMWatch // by mm
 	batch   [perBatch]event
 	values  [perBatch]uint64
 }
@@ -51,7 +51,7 @@ func acquire() (*listener, error) {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.listener == nil {
-		l := &listener{watches: map[uint64]*Watch{}}
+		l := &listener{watches: map[uint64]*MMWatch{}}
 		err := l.prepare()
 		if err != nil {
 			l.close()
@@ -102,7 +102,7 @@ func (l *listener) prepare() (err error) {
 		}
 		l.owned = append(l.owned, *into)
 	}
-	a := assembler{kerneltypes.New(), l.maps}
+	a := assembler{kerneltypes.NewKernelTypes(), l.mmWatchMaps}
 	if l.identifier, err = l.load(a, &ebpf.ProgramSpec{Type: ebpf.RawTracepoint, Instructions: a.identify()}); err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (l *listener) skipped() (n uint64, err error) {
 	return n, nil
 }
 
-func (l *listener) add(w *Watch) error {
+func (l *listener) add(w *MMWatch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.watches[w.mm] != nil {
@@ -210,7 +210,7 @@ func (l *listener) add(w *Watch) error {
 	return nil
 }
 
-func (l *listener) remove(w *Watch) {
+func (l *listener) remove(w *MMWatch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.watched.Delete(w.mm) // it is there

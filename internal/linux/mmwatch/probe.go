@@ -15,9 +15,9 @@ import (
 
 var errNoBits = errors.New("the kernel has no soft-dirty bits")
 
-// Probe returns an error unless this machine has soft-dirty bits, tells frames, and reports what the bits miss. It tests
+// ProbeMMWatch returns an error unless this machine has soft-dirty bits, tells frames, and reports what the bits miss. It tests
 // that on pages of this process.
-func Probe() error {
+func ProbeMMWatch() error {
 	b, err := unix.Mmap(-1, 0, 2*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("map a page: %w", err)
@@ -30,14 +30,14 @@ func Probe() error {
 	}
 	defer f.Close()
 	addr := uint64(uintptr(unsafe.Pointer(&b[0])))
-	var e [1]pagemap.Entry
-	if b[0]++; pagemap.Read(f, addr, e[:]) != nil || !e[0].SoftDirty() {
+	var e [1]pagemap.PagemapEntry
+	if b[0]++; pagemap.ReadPagemap(f, addr, e[:]) != nil || !e[0].SoftDirty() {
 		return errNoBits
 	}
-	if pagemap.Zero() == 0 {
+	if pagemap.ZeroPageEntry() == 0 {
 		return errors.New("the kernel does not tell the frames of pages: that takes CAP_SYS_ADMIN")
 	}
-	w, err := Open(os.Getpid())
+	w, err := OpenMMWatch(os.Getpid())
 	if err != nil {
 		return err
 	}

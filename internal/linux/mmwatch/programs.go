@@ -10,8 +10,8 @@ import (
 	"drover/internal/linux/kerneltypes"
 )
 
-// maps are what the programs share with this process.
-type maps struct {
+// mmWatchMaps are what the programs share with this process.
+type mmWatchMaps struct {
 	watched *ebpf.Map // counters, by mm
 	windows *ebpf.Map // by mm, while Clear runs: the number of that call, in the upper 32 bits
 	events  *ebpf.Map // a set of event
@@ -55,8 +55,8 @@ const (
 
 // assembler writes programs for the running kernel.
 type assembler struct {
-	*kerneltypes.Types
-	maps
+	*kerneltypes.KernelTypes
+	mmWatchMaps
 }
 
 // hook is a program, and the kernel function at which it runs.
@@ -115,7 +115,7 @@ func (a assembler) program(mm asm.Instructions, body ...asm.Instructions) asm.In
 		label("end"), asm.Instructions{asm.Return()})
 }
 
-func count(at int32) asm.Instructions {
+func countEvent(at int32) asm.Instructions {
 	return asm.Instructions{asm.Add.Imm(counter, at), asm.Mov.Imm(asm.R1, 1), asm.StoreXAdd(counter, asm.R1, asm.DWord)}
 }
 
@@ -129,8 +129,8 @@ func (a assembler) insert() asm.Instructions {
 		},
 		call(asm.FnMapUpdateElem, a.events),
 		asm.Instructions{asm.JNE.Imm32(asm.R0, 0, "lost")},
-		count(atNoted), asm.Instructions{asm.Ja.Label("end")},
-		label("lost"), count(atLost))
+		countEvent(atNoted), asm.Instructions{asm.Ja.Label("end")},
+		label("lost"), countEvent(atLost))
 }
 
 // aligned sets the event to the size bytes around the address in a register.
@@ -183,7 +183,7 @@ func (a assembler) countClear() asm.Instructions {
 			kerneltypes.Load(asm.R0, a.Offset("proc_inode", "pid")-a.Offset("proc_inode", "vfs_inode"), asm.DWord, scratch),
 			kerneltypes.Load(asm.R0, a.Offset("pid", "tasks"), asm.DWord, scratch), // the first is PIDTYPE_PID
 			kerneltypes.Load(asm.R0, a.Offset("task_struct", "mm")-a.Offset("task_struct", "pid_links"), asm.DWord, scratch)),
-		count(atClears))
+		countEvent(atClears))
 }
 
 func (a assembler) currentMM() asm.Instructions {

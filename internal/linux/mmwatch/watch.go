@@ -11,7 +11,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Errors of a Watch.
+// Errors of a MMWatch.
 var (
 	ErrBusy  = errors.New("another tracker watches its memory")
 	ErrOther = errors.New("the process has another address space by now")
@@ -19,8 +19,8 @@ var (
 	ErrStalled = errors.New("the kernel does not answer; the init of a pid namespace may be unable to end")
 )
 
-// Watch follows one address space. It is not safe for concurrent use.
-type Watch struct {
+// MMWatch follows one address space. It is not safe for concurrent use.
+type MMWatch struct {
 	listener *listener
 	pid      int
 	pagemap  *os.File // keeps the kernel from reusing mm
@@ -34,9 +34,9 @@ type Watch struct {
 	overflowed bool          // ranges is incomplete; guarded by listener.mu
 }
 
-// Open begins to watch the address space that a process has now. The caller closes the Watch.
-func Open(pid int) (_ *Watch, err error) {
-	w := &Watch{pid: pid}
+// OpenMMWatch begins to watch the address space that a process has now. The caller closes the MMWatch.
+func OpenMMWatch(pid int) (_ *MMWatch, err error) {
+	w := &MMWatch{pid: pid}
 	if w.listener, err = acquire(); err != nil {
 		return nil, err
 	}
@@ -56,17 +56,17 @@ func Open(pid int) (_ *Watch, err error) {
 }
 
 // Close ends the watch.
-func (w *Watch) Close() {
+func (w *MMWatch) Close() {
 	w.listener.remove(w)
 	w.pagemap.Close()
 	release()
 }
 
 // Pagemap returns the pagemap of the address space. It is open until Close.
-func (w *Watch) Pagemap() *os.File { return w.pagemap }
+func (w *MMWatch) Pagemap() *os.File { return w.pagemap }
 
 // Check returns ErrOther if the process has called execve, or if its pid belongs to another process.
-func (w *Watch) Check() error {
+func (w *MMWatch) Check() error {
 	f, mm, err := w.listener.identify(w.pid)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (w *Watch) Check() error {
 
 // Clear calls read, which reads the soft-dirty bits, and then clears them. Every page fault in between is noted, because
 // its bit may be cleared without having been read.
-func (w *Watch) Clear(read func() error) (err error) {
+func (w *MMWatch) Clear(read func() error) (err error) {
 	f, err := os.OpenFile(proc.Path(w.pid, "clear_refs"), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -103,12 +103,12 @@ func (w *Watch) Clear(read func() error) (err error) {
 
 // Ranges returns the memory that may have changed unnoticed since the last Take, in no order. If complete is false, any
 // page may have.
-func (w *Watch) Ranges() (ranges []image.Range, complete bool) { return w.collect(false) }
+func (w *MMWatch) Ranges() (ranges []image.Range, complete bool) { return w.collect(false) }
 
 // Take is like Ranges, and starts anew. The caller reads the memory afterwards.
-func (w *Watch) Take() (ranges []image.Range, complete bool) { return w.collect(true) }
+func (w *MMWatch) Take() (ranges []image.Range, complete bool) { return w.collect(true) }
 
-func (w *Watch) collect(take bool) (ranges []image.Range, complete bool) {
+func (w *MMWatch) collect(take bool) (ranges []image.Range, complete bool) {
 	l := w.listener
 	var now counters
 	skipped, err := l.skipped()
@@ -127,7 +127,7 @@ func (w *Watch) collect(take bool) (ranges []image.Range, complete bool) {
 }
 
 // noteLocked adds a range that a program has noted.
-func (w *Watch) noteLocked(start, length uint64) {
+func (w *MMWatch) noteLocked(start, length uint64) {
 	if len(w.ranges) == mostEvents {
 		w.overflowed = true
 		return

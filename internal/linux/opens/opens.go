@@ -31,9 +31,9 @@ type (
 	}
 )
 
-// Run runs a command. It returns the paths that the command and its children have passed to openat, in order, whether the
+// runAndListOpens runs a command. It returns the paths that the command and its children have passed to openat, in order, whether the
 // files exist or not. Relative paths are taken to start at cmd.Dir.
-func Run(cmd *exec.Cmd) (paths []string, err error) {
+func runAndListOpens(cmd *exec.Cmd) (paths []string, err error) {
 	var over atomic.Bool
 	var serving sync.WaitGroup
 	err = thread.Doomed(func() error {

@@ -20,9 +20,9 @@ import (
 // writers are the mode bits that let users other than the owner write.
 const writers = 0o022
 
-// Open opens a directory that this user owns and no one else can write. The caller closes it. Open returns
-// fs.ErrNotExist if it is missing, and errs.Refused for a symlink, a non-directory or a directory that fails Check.
-func Open(dir string) (*os.File, error) {
+// OpenOwned opens a directory that this user owns and no one else can write. The caller closes it. Open returns
+// fs.ErrNotExist if it is missing, and errs.Refused for a symlink, a non-directory or a directory that fails CheckOwned.
+func OpenOwned(dir string) (*os.File, error) {
 	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	switch {
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
@@ -32,7 +32,7 @@ func Open(dir string) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil {
-		err = Check(dir, info)
+		err = CheckOwned(dir, info)
 	}
 	if err != nil {
 		f.Close()
@@ -41,8 +41,8 @@ func Open(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Check returns errs.Refused unless this user owns the file and no one else can write it. path is used in the message.
-func Check(path string, info fs.FileInfo) error {
+// CheckOwned returns errs.Refused unless this user owns the file and no one else can write it. path is used in the message.
+func CheckOwned(path string, info fs.FileInfo) error {
 	if uid, own := owner(info), os.Geteuid(); uid != own {
 		return errs.New(errs.Refused, "%s belongs to uid %d, not to uid %d, who uses it", path, uid, own)
 	}
@@ -52,10 +52,10 @@ func Check(path string, info fs.FileInfo) error {
 	return nil
 }
 
-// Tree checks dir recursively and also refuses symlinks. It checks the directories named in opaque, but not their
+// CheckOwnedTree checks dir recursively and also refuses symlinks. It checks the directories named in opaque, but not their
 // content.
-func Tree(dir string, opaque ...string) error {
-	f, err := Open(dir)
+func CheckOwnedTree(dir string, opaque ...string) error {
+	f, err := OpenOwned(dir)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func Tree(dir string, opaque ...string) error {
 			return nil
 		}
 		if err == nil {
-			err = Check(path, info)
+			err = CheckOwned(path, info)
 		}
 		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
 			err = errs.New(errs.Refused, "%s is a link", path)
@@ -83,9 +83,9 @@ func Tree(dir string, opaque ...string) error {
 	})
 }
 
-// Above refuses a path that another user could redirect. Every ancestor must belong to root or this user, and must be
+// CheckOwnedAbove refuses a path that another user could redirect. Every ancestor must belong to root or this user, and must be
 // sticky if others can write it.
-func Above(path string) error {
+func CheckOwnedAbove(path string) error {
 	real, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {
 		return err

@@ -51,15 +51,15 @@ func TestADirectoryIsOpenedThatOnlyItsUserMayWrite(t *testing.T) {
 		"another user's": foreign(t), "writable by a group": chmod(t, private(t), 0o770), "writable by all": chmod(t, private(t), 0o777),
 		"sticky as /tmp": chmod(t, private(t), 0o777|os.ModeSticky), "a link": link, "a file": file,
 	} {
-		if _, err := Open(dir); errs.KindOf(err) != errs.Refused {
+		if _, err := OpenOwned(dir); errs.KindOf(err) != errs.Refused {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := Open(filepath.Join(good, "nowhere")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := OpenOwned(filepath.Join(good, "nowhere")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("one that is not there: %v", err)
 	}
 	for _, dir := range []string{good, chmod(t, private(t), 0o755)} {
-		f, err := Open(dir)
+		f, err := OpenOwned(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,20 +78,20 @@ func TestATreeIsLookedAtToItsLeaves(t *testing.T) {
 		if err := errors.Join(os.Mkdir(inner, 0o700), os.WriteFile(leaf, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if err := Tree(dir); err != nil {
+		if err := CheckOwnedTree(dir); err != nil {
 			t.Fatal(err)
 		}
 		if err := spoil(leaf); err != nil {
 			t.Fatal(err)
 		}
-		if err := Tree(dir); errs.KindOf(err) != errs.Refused {
+		if err := CheckOwnedTree(dir); errs.KindOf(err) != errs.Refused {
 			t.Errorf("%s: %v", what, err)
 		}
-		if err := Tree(dir, inner); err != nil {
+		if err := CheckOwnedTree(dir, inner); err != nil {
 			t.Errorf("%s, where nobody looks: %v", what, err)
 		}
 		chmod(t, inner, 0o770)
-		if err := Tree(dir, inner); errs.KindOf(err) != errs.Refused {
+		if err := CheckOwnedTree(dir, inner); errs.KindOf(err) != errs.Refused {
 			t.Errorf("%s, in a directory that others may write: %v", what, err)
 		}
 	}
@@ -112,11 +112,11 @@ func TestNobodyElseMayPutAnotherThingInItsPlace(t *testing.T) {
 		"below one that others may write": filepath.Join(open, "dir"), "deeper": filepath.Join(open, "inner", "dir"),
 		"by a link": filepath.Join(through, "dir"), "below another user's": filepath.Join(others, "dir"),
 	} {
-		if err := Above(path); errs.KindOf(err) != errs.Refused {
+		if err := CheckOwnedAbove(path); errs.KindOf(err) != errs.Refused {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := Above(filepath.Join(sticky, "dir")); err != nil {
+	if err := CheckOwnedAbove(filepath.Join(sticky, "dir")); err != nil {
 		t.Errorf("below a sticky one: %v", err)
 	}
 }

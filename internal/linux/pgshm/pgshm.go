@@ -23,9 +23,9 @@ const (
 
 var order = binary.NativeEndian
 
-// Handles lists a server's dynamic segments, if memory, which is size bytes long, is its control segment. Some of the
+// PostgresHandles lists a server's dynamic segments, if memory, which is size bytes long, is its control segment. Some of the
 // segments may be mapped by no process.
-func Handles(memory io.ReaderAt, size int64) (all []uint32) {
+func PostgresHandles(memory io.ReaderAt, size int64) (all []uint32) {
 	head := make([]byte, controlHead)
 	if _, err := memory.ReadAt(head, 0); err != nil || order.Uint32(head) != controlMagic || size > mostControl {
 		return nil
@@ -47,16 +47,16 @@ func Handles(memory io.ReaderAt, size int64) (all []uint32) {
 	return all
 }
 
-// Guard says where a server's System V segment names its data directory, by device and inode. A starting server refuses
+// postgresGuard says where a server's System V segment names its data directory, by device and inode. A starting server refuses
 // to run while processes are attached to a segment that names the same data directory, so a restore must write the new
 // numbers.
-type Guard struct {
+type postgresGuard struct {
 	Dir    []byte `json:"dir"` // bytes, because a path need not be text
 	Offset int64  `json:"offset"`
 }
 
-// GuardOf returns the Guard of a segment that is attached by the process pid, or nil if it has none.
-func GuardOf(segment io.ReaderAt, pid int) *Guard {
+// GuardOf returns the postgresGuard of a segment that is attached by the process pid, or nil if it has none.
+func GuardOf(segment io.ReaderAt, pid int) *postgresGuard {
 	head := make([]byte, headerSize)
 	n, _ := segment.ReadAt(head, 0) // the segment is usually shorter
 	if n < 4 || order.Uint32(head) != headerMagic {
@@ -64,18 +64,18 @@ func GuardOf(segment io.ReaderAt, pid int) *Guard {
 	}
 	cwd := proc.Path(pid, "cwd") // every process of a server works in its data directory
 	dir, err := os.Readlink(cwd)
-	device, inode, statErr := Identify(cwd)
+	device, inode, statErr := IdentifyPostgres(cwd)
 	for at := 8; err == nil && statErr == nil && at+16 <= n; at += 8 {
 		if order.Uint64(head[at:]) == device && order.Uint64(head[at+8:]) == inode {
-			return &Guard{Dir: []byte(dir), Offset: int64(at)}
+			return &postgresGuard{Dir: []byte(dir), Offset: int64(at)}
 		}
 	}
 	return nil
 }
 
-// Identify returns the device and inode by which PostgreSQL identifies a directory. PostgreSQL also uses the inode as
+// IdentifyPostgres returns the device and inode by which PostgreSQL identifies a directory. PostgreSQL also uses the inode as
 // the key of its System V segment, or the next number that is free.
-func Identify(dir string) (device, inode uint64, err error) {
+func IdentifyPostgres(dir string) (device, inode uint64, err error) {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return 0, 0, err
@@ -85,7 +85,7 @@ func Identify(dir string) (device, inode uint64, err error) {
 }
 
 // Renew writes the data directory's new device and inode into a segment.
-func (g Guard) Renew(segment []byte, device, inode uint64) {
+func (g postgresGuard) Renew(segment []byte, device, inode uint64) {
 	if g.Offset >= 0 && g.Offset <= int64(len(segment))-16 {
 		order.PutUint64(segment[g.Offset:], device)
 		order.PutUint64(segment[g.Offset+8:], inode)

@@ -24,7 +24,7 @@ func Estimate(pids []int, ownFilter bool) (threads, forks int) {
 			forks++
 		}
 	}
-	if threads+forks < Least || xsave.Here().Size == 0 {
+	if threads+forks < Least || xsave.XSaveHere().Size == 0 {
 		return 0, 0
 	}
 	return threads, forks

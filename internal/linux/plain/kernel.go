@@ -37,7 +37,7 @@ func Available() error {
 }
 
 var loaded = sync.OnceValues(func() (*kernel, error) {
-	if xsave.Here().Size == 0 {
+	if xsave.XSaveHere().Size == 0 {
 		return nil, errors.New("only the threads of x86-64 are read")
 	}
 	if _, err := os.Stat("/sys/fs/selinux/enforce"); err == nil {

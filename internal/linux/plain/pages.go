@@ -81,9 +81,9 @@ func readFrames(pid int, mappings []mapping) (all []page, err error) {
 			written = append(written, m.Range)
 		}
 	}
-	zero := pagemap.Zero()
+	zero := pagemap.ZeroPageEntry()
 	for _, r := range image.Joined(written) {
-		err := pagemap.Each(file, r.Start, r.End, func(address uint64, entries []pagemap.Entry) error {
+		err := pagemap.EachPage(file, r.Start, r.End, func(address uint64, entries []pagemap.PagemapEntry) error {
 			for i, e := range entries {
 				if e.Guard() {
 					return errGuard

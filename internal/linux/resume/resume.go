@@ -13,8 +13,8 @@ import (
 	"drover/internal/linux/freezer"
 )
 
-// Injector is the client of an injector process, as package inject describes it.
-type Injector interface {
+// ResumeInjector is the client of an injector process, as package inject describes it.
+type ResumeInjector interface {
 	Await(context.Context) error
 	Watch(context.Context) error
 	Waits(ctx context.Context, since calls.Instant) (calls.Waits, error)
@@ -31,25 +31,25 @@ const keepIdle = 2 * time.Second
 
 // Resumer has the injectors for the freezes of one process. A nil Resumer only thaws.
 type Resumer struct {
-	start func() (Injector, error)
+	start func() (ResumeInjector, error)
 	log   *slog.Logger
 	blind sync.Once // for the warning that timeouts cannot be watched
 
 	mu   sync.Mutex
-	idle Injector
+	idle ResumeInjector
 	ends *time.Timer // closes idle
 	last time.Time   // when an injector was given back
 }
 
-// New returns a Resumer, or nil if start is nil.
-func New[I Injector](start func() (I, error), log *slog.Logger) *Resumer {
+// NewResumer returns a Resumer, or nil if start is nil.
+func NewResumer[I ResumeInjector](start func() (I, error), log *slog.Logger) *Resumer {
 	if start == nil {
 		return nil
 	}
-	return &Resumer{start: func() (Injector, error) { return start() }, log: log}
+	return &Resumer{start: func() (ResumeInjector, error) { return start() }, log: log}
 }
 
-func (r *Resumer) take() (Injector, error) {
+func (r *Resumer) take() (ResumeInjector, error) {
 	r.mu.Lock()
 	i := r.idle
 	if r.idle = nil; i != nil && !r.ends.Stop() {
@@ -74,7 +74,7 @@ func (r *Resumer) take() (Injector, error) {
 }
 
 // giveBack keeps an injector for reuse if the previous freeze ended less than keepIdle ago, and otherwise closes it.
-func (r *Resumer) giveBack(i Injector) {
+func (r *Resumer) giveBack(i ResumeInjector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	frequent := time.Since(r.last) < keepIdle
@@ -97,7 +97,7 @@ type Freeze struct {
 	resumer *Resumer
 	ready   func() // waits until injector and watches are set
 
-	injector Injector // nil if there is none
+	injector ResumeInjector // nil if there is none
 	watches  bool
 
 	since calls.Instant // 0 before Begin
@@ -144,7 +144,7 @@ func (f *Freeze) warmUp() {
 }
 
 // Injector returns the injector, or nil.
-func (f *Freeze) Injector() Injector {
+func (f *Freeze) Injector() ResumeInjector {
 	f.ready()
 	return f.injector
 }

@@ -28,7 +28,7 @@ type Segment struct {
 	GID     uint32 `json:"gid"`
 	Creator int    `json:"creator"` // a pid
 	// Guard is set if the segment is the one in which PostgreSQL records its data directory.
-	Guard *pgshm.Guard `json:"guard,omitempty"`
+	Guard *pgshm.postgresGuard `json:"guard,omitempty"`
 
 	Attached int   `json:"-"` // the number of its mappings in all processes
 	changed  int64 // shm_ctime: when it was created or last changed by IPC_SET, in Unix seconds

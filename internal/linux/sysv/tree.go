@@ -81,7 +81,7 @@ func (h *Held) readHeader() []uint32 {
 	var fs unix.Statfs_t
 	h.Huge = unix.Fstatfs(int(f.Fd()), &fs) == nil && uint32(fs.Type) == unix.HUGETLBFS_MAGIC
 	h.Guard = pgshm.GuardOf(f, h.pid)
-	return pgshm.Handles(f, h.Size)
+	return pgshm.PostgresHandles(f, h.Size)
 }
 
 // madeByOneOf reports whether the segment's creator is among these processes, and not an earlier one with the same pid.

@@ -10,8 +10,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Unread reports whether events wait in the inotify queue that a process has as that descriptor.
-func Unread(pid, number int) bool {
+// HasUnreadEvents reports whether events wait in the inotify queue that a process has as that descriptor.
+func HasUnreadEvents(pid, number int) bool {
 	fd, err := osfile.DuplicateFrom(pid, number)
 	if err != nil {
 		return false // it was closed meanwhile

@@ -19,8 +19,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Watch is a watched file or directory.
-type Watch struct {
+// FileWatch is a watched file or directory.
+type FileWatch struct {
 	Pid  int    // of a process that watches it
 	Path string // as the tree's root sees it; "" if it was not found
 }
@@ -32,7 +32,7 @@ type inode struct{ device, number uint64 }
 const mostNames = 200_000
 
 // OnOverlays returns the watches of the processes on the overlays that root has mounted, the longest path first.
-func OnOverlays(root int, pids []int) (all []Watch) {
+func OnOverlays(root int, pids []int) (all []FileWatch) {
 	wanted := map[inode]int{}
 	for _, pid := range pids {
 		addWatched(pid, wanted)
@@ -51,9 +51,9 @@ func OnOverlays(root int, pids []int) (all []Watch) {
 		s.below(m.Mountpoint, deviceOf(m))
 	}
 	for _, pid := range s.wanted {
-		s.found = append(s.found, Watch{Pid: pid})
+		s.found = append(s.found, FileWatch{Pid: pid})
 	}
-	slices.SortFunc(s.found, func(a, b Watch) int { return cmp.Or(len(b.Path)-len(a.Path), a.Pid-b.Pid) })
+	slices.SortFunc(s.found, func(a, b FileWatch) int { return cmp.Or(len(b.Path)-len(a.Path), a.Pid-b.Pid) })
 	return s.found
 }
 
@@ -101,7 +101,7 @@ func overlaysOf(pid int) []*mountinfo.Info {
 type search struct {
 	root   string
 	wanted map[inode]int
-	found  []Watch
+	found  []FileWatch
 	left   int // names that it may still look at
 }
 
@@ -114,7 +114,7 @@ func (s *search) below(top string, device uint64) {
 			return
 		}
 		if pid, ok := s.wanted[inode{device, st.Ino}]; ok {
-			s.found = append(s.found, Watch{pid, name})
+			s.found = append(s.found, FileWatch{pid, name})
 			delete(s.wanted, inode{device, st.Ino})
 		}
 		if st.Mode&unix.S_IFMT == unix.S_IFDIR {

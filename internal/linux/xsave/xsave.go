@@ -11,20 +11,20 @@ const (
 	headerSize = 64
 )
 
-// Component is the place of one group of registers in an area.
-type Component struct{ Offset, Size int }
+// XSaveComponent is the place of one group of registers in an area.
+type XSaveComponent struct{ Offset, Size int }
 
-// Layout is that of this host's areas.
-type Layout struct {
+// XSaveLayout is that of this host's areas.
+type XSaveLayout struct {
 	// Components has the groups from AVX to the protection keys, by their bits in the header. Those that the host lacks
 	// have the size 0.
-	Components [10]Component
+	Components [10]XSaveComponent
 	Used       int // bytes, up to the end of the last of Components
 	Size       int // of the whole area; 0 if this host has none
 }
 
-// Here returns this host's Layout.
-var Here = sync.OnceValue(func() (l Layout) {
+// XSaveHere returns this host's XSaveLayout.
+var XSaveHere = sync.OnceValue(func() (l XSaveLayout) {
 	const features, osXsave, xstate = 1, 1 << 27, 0xd // leaves of CPUID
 	if _, _, ecx := cpuid(features, 0); ecx&osXsave == 0 {
 		return l
@@ -33,7 +33,7 @@ var Here = sync.OnceValue(func() (l Layout) {
 	l.Size, l.Used = int(size), LegacySize+headerSize
 	for bit := 2; bit < len(l.Components); bit++ {
 		if size, offset, _ := cpuid(xstate, uint32(bit)); enabled()&(1<<bit) != 0 {
-			l.Components[bit] = Component{int(offset), int(size)}
+			l.Components[bit] = XSaveComponent{int(offset), int(size)}
 			l.Used = max(l.Used, int(offset+size))
 		}
 	}

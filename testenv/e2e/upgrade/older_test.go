@@ -32,7 +32,7 @@ func upgradeFromOlder(t *testing.T, index int) {
 	holdOutput(false) // as the changelog says: no points are taken meanwhile
 	s.upgrade(t, s.Coordinators[0])
 	s.awaitLevel(t, protocol.Previous)
-	named := "host alpha runs drover " + releases.Earlier[index].Number
+	named := "host alpha runs drover " + releases.EarlierReleases[index].Number
 	s.each(t, "be refused", func(t *testing.T, v *service) {
 		s.Refuses(t, errs.Unavailable, []string{named}, "migrate", v.members[0], "--to", "beta")
 	})

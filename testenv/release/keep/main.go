@@ -66,7 +66,7 @@ func run(ctx context.Context, args []string) (err error) {
 	}
 	k := keeper{commit: commit, dir: filepath.Join(root, "testenv/release/kept/testdata", commit[:7])}
 	var numbered bool
-	if k.release, numbered = releases.At(commit); !numbered {
+	if k.release, numbered = releases.ReleaseAt(commit); !numbered {
 		return errs.New(errs.Invalid, "release %.7s has no number", commit).WithNext("add it to Earlier in internal/releases")
 	}
 	if k.drover, err = release.Build(ctx, commit, release.Drover); err != nil {

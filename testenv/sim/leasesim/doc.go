@@ -1,6 +1,6 @@
 // Package leasesim runs leases and automatic recoveries on a model of a cluster in which time passes.
 //
-// Production's code decides: record.State.Apply, failover.Table, lease.Held, lease.Ledger and life.Outlived. The rest is a
+// Production's code decides: record.State.Apply, failover.LeaseTable, lease.Held, lease.Ledger and life.Outlived. The rest is a
 // model: clocks that drift, jump and stop, machines that are suspended, enforcers that hang, leaders that do not know that
 // they were deposed, messages and proposals that come late, and cuts that heal just as the lease runs out. A schedule
 // follows from its seed. After every step at most one copy is heard, and at most one runs; in the end exactly one does.

@@ -32,7 +32,7 @@ func serve() error {
 		return err
 	}
 	if os.Getenv(vm.BareEnv) != "true" {
-		if err := mmwatch.Anchor(); err != nil {
+		if err := mmwatch.MMAnchor(); err != nil {
 			return err
 		}
 	}

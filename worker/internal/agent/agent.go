@@ -47,15 +47,15 @@ type Agent struct {
 	workloadCalls
 	*session.Registry
 
-	cfg          Config
+	cfg          AgentConfig
 	log          *slog.Logger
 	workloads    Workloads
 	doctor       Doctor
-	sameClients  func(context.Context, workerapi.Inventory) error // nil if Config.Parts has the workloads
-	attached     session.Attached                                 // nil if Config.Parts has the workloads
+	sameClients  func(context.Context, workerapi.Inventory) error // nil if AgentConfig.Parts has the workloads
+	attached     session.Attached                                 // nil if AgentConfig.Parts has the workloads
 	jobs         *attached.Controller                             // likewise
 	local        *local.Controller                                // likewise
-	oldData      func() []workerapi.OldData                       // nil if Config.Parts has the workloads
+	oldData      func() []workerapi.OldData                       // nil if AgentConfig.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool
 	certs        *linkserver.Renewal
@@ -67,7 +67,7 @@ type Agent struct {
 	past         []journal.Record
 	guard        *points.Guard // takes restore points of local trees
 	kept         *points.Store // stores other hosts' restore points
-	backups      backups.Store
+	backups      backups.backupStore
 	images       func() error // releases the image directory
 	nice         *pace.Nice   // lowers the worker's priority while it copies
 	started      time.Time
@@ -75,28 +75,28 @@ type Agent struct {
 	warden       *quarantine.Warden
 	leases       *leases.Holder
 	guarantor    *leases.Guarantor
-	hostCommands *hostcommands.Runner
+	hostCommands *hostcommands.commandRunner
 	preparation  *prepare.Target
 	boot         boot.Boot
 	addresses    network.Prober
 	router       *routed.Router
-	exchange     *spare.Exchange
-	drift        *drift.Board
+	exchange     *spare.SpareExchange
+	drift        *drift.DriftBoard
 	unowned      map[string]bool // local trees that the record does not assign to this host; each is logged once
 }
 
-// New prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
+// newAgent prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
 // also releases those resources.
-func New(cfg Config) (*Agent, error) {
+func newAgent(cfg AgentConfig) (*Agent, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), unowned: map[string]bool{}}
-	a.drift = &drift.Board{Log: a.log}
-	a.boot = boot.Current(cfg.RunDir, a.log)
+	a.drift = &drift.DriftBoard{Log: a.log}
+	a.boot = boot.CurrentBoot(cfg.RunDir, a.log)
 	a.exchange = a.newExchange()
-	a.warden = quarantine.New(warded{a}, a.log)
-	a.hostCommands = &hostcommands.Runner{
+	a.warden = quarantine.NewWarden(warded{a}, a.log)
+	a.hostCommands = &hostcommands.commandRunner{
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: a.boot.ID(), Objection: a.objectToCommand,
 		ShuttingDown: isShuttingDown, Log: a.log,
 	}
@@ -116,7 +116,7 @@ func (a *Agent) prepare() (err error) {
 		return errs.New(errs.KindOf(err), "copy with a lower priority (copy_nice): %w", err)
 	}
 	if a.cfg.StoreSpill != "" {
-		if err := CheckSpill(a.cfg.StoreSpill); err != nil {
+		if err := checkSpill(a.cfg.StoreSpill); err != nil {
 			return err
 		}
 	}
@@ -158,7 +158,7 @@ func (a *Agent) imagesDir() string { return filepath.Join(a.cfg.RunDir, "images"
 func (a *Agent) wire() {
 	a.preparation = a.newPreparation()
 	a.pool = link.NewPool(a.cfg.Identity, a.dialing()...)
-	a.directory = uplink.NewDirectory(a.cfg.Name, a.cfg.Coordinators)
+	a.directory = uplink.newDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)
 	a.certs = &linkserver.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
@@ -219,7 +219,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return whyEnded(ctx, g.Wait())
 }
 
-// release closes what New opened. Held trees stay held.
+// release closes what newAgent opened. Held trees stay held.
 func (a *Agent) release() error {
 	var all []error
 	if a.Registry != nil {

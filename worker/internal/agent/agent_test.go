@@ -149,22 +149,22 @@ func TestOnlyCoordinatorsCallAndOnlyTransfersBringPages(t *testing.T) {
 func TestAWorkerThatCannotRunSaysWhy(t *testing.T) {
 	c := newCluster(t)
 	h := c.work("alpha")
-	for what, change := range map[string]func(*Config){
-		"cannot name a host":    func(c *Config) { c.Name = "Alpha" },
-		"no address to listen":  func(c *Config) { c.Listen = "" },
-		"no state directory":    func(c *Config) { c.StateDir = "" },
-		"has no identity":       func(c *Config) { c.Identity = nil },
-		"the identity of":       func(c *Config) { c.Name = "gamma" },
-		"knows no coordinator":  func(c *Config) { c.Coordinators = nil },
-		"is in use":             func(*Config) {}, // the same state directory
-		"a memory limit of -1 ": func(c *Config) { c.MemoryLimit = -1 },
-		"-1 bytes of memory":    func(c *Config) { c.StoreMemory = -1 },
-		"is itself in memory":   func(c *Config) { c.StoreSpill = "/dev/shm" },
-		"not a directory":       func(c *Config) { c.StoreSpill = "/dev/null/stores" },
+	for what, change := range map[string]func(*AgentConfig){
+		"cannot name a host":    func(c *AgentConfig) { c.Name = "Alpha" },
+		"no address to listen":  func(c *AgentConfig) { c.Listen = "" },
+		"no state directory":    func(c *AgentConfig) { c.StateDir = "" },
+		"has no identity":       func(c *AgentConfig) { c.Identity = nil },
+		"the identity of":       func(c *AgentConfig) { c.Name = "gamma" },
+		"knows no coordinator":  func(c *AgentConfig) { c.Coordinators = nil },
+		"is in use":             func(*AgentConfig) {}, // the same state directory
+		"a memory limit of -1 ": func(c *AgentConfig) { c.MemoryLimit = -1 },
+		"-1 bytes of memory":    func(c *AgentConfig) { c.StoreMemory = -1 },
+		"is itself in memory":   func(c *AgentConfig) { c.StoreSpill = "/dev/shm" },
+		"not a directory":       func(c *AgentConfig) { c.StoreSpill = "/dev/null/stores" },
 	} {
 		cfg := c.config(h)
 		change(&cfg)
-		a, err := New(cfg)
+		a, err := newAgent(cfg)
 		if err == nil {
 			a.release()
 		}

@@ -8,23 +8,23 @@ import (
 	"drover/worker/internal/snapshot/browse"
 )
 
-func (s service) CheckOffsite(ctx context.Context, name, target string) error {
+func (s apiServer) CheckOffsite(ctx context.Context, name, target string) error {
 	return s.kept.CheckOffsite(ctx, name, target)
 }
 
-func (s service) OffsitePoints(ctx context.Context, name, target string) ([]workerapi.OffsitePoint, error) {
+func (s apiServer) OffsitePoints(ctx context.Context, name, target string) ([]workerapi.OffsitePoint, error) {
 	return s.kept.OffsitePoints(ctx, name, target)
 }
 
-func (s service) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) error {
+func (s apiServer) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) error {
 	return s.kept.FetchPoint(ctx, name, from, progress)
 }
 
-func (s service) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
+func (s apiServer) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
 	return s.kept.VerifyOffsite(ctx, name, at, progress)
 }
 
-func (s service) PointFiles(ctx context.Context, name string, from workerapi.PointRef, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
+func (s apiServer) PointFiles(ctx context.Context, name string, from workerapi.PointRef, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
 	point, release, err := s.kept.Content(ctx, name, from)
 	if err != nil {
 		return err
@@ -34,5 +34,5 @@ func (s service) PointFiles(ctx context.Context, name string, from workerapi.Poi
 	if err != nil {
 		return err
 	}
-	return browse.First(ctx, point, views, q, send)
+	return browse.BrowseFirst(ctx, point, views, q, send)
 }

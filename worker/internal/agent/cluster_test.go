@@ -46,7 +46,7 @@ type cluster struct {
 	authority  *pki.Authority
 	network    *transfertest.Network
 	world      *sessiontest.World
-	hosts      map[string]*host
+	hosts      map[string]*agentHost
 	record     *record
 	pool       *link.Pool // the coordinator's
 	saveTo     func(*pki.Identity) error
@@ -54,8 +54,8 @@ type cluster struct {
 	superseded chan string   // workloads that a worker was told to fence, with their epochs
 }
 
-// host is a worker's host, which stays when the worker is restarted.
-type host struct {
+// agentHost is a worker's host, which stays when the worker is restarted.
+type agentHost struct {
 	name     string
 	trees    *sessiontest.Host
 	state    string
@@ -127,7 +127,7 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	c := &cluster{
-		t: t, authority: authority, network: transfertest.NewNetwork(), world: sessiontest.NewWorld(), hosts: map[string]*host{},
+		t: t, authority: authority, network: transfertest.NewNetwork(), world: sessiontest.NewWorld(), hosts: map[string]*agentHost{},
 		record: &record{beats: map[string]coordinatorapi.Heartbeat{}}, engine: noEngine{}, superseded: make(chan string, 100),
 	}
 	c.pool = link.NewPool(c.identity(pki.Coordinator("c1")), link.WithDial(c.network.From("c1")))
@@ -205,7 +205,7 @@ func (m model) Superseded(_ context.Context, name string, epoch migration.Epoch)
 	m.superseded <- fmt.Sprintf("%s at %d", name, epoch)
 	return nil
 }
-func (m model) PointsOf(context.Context, string, workloads.Tracking) (points.Taker, error) {
+func (m model) PointsOf(context.Context, string, workloads.PointTracking) (points.Taker, error) {
 	return nil, errs.New(errs.Refused, "a model has no memory")
 }
 func (m model) Probe(context.Context, string, workerapi.ProbeRequest) (workerapi.ProbeReport, error) {
@@ -241,11 +241,11 @@ func (noEngine) Probe(context.Context) (engine.Features, error) {
 
 type noDoctor struct{ Doctor }
 
-func (c *cluster) config(h *host) Config {
-	return Config{
+func (c *cluster) config(h *agentHost) AgentConfig {
+	return AgentConfig{
 		Name: h.name, Listen: h.name + ":7202", StateDir: h.state, RunDir: h.run, Identity: h.identity,
 		Coordinators: []string{"c0:7201", "c1:7201"}, Log: slog.New(slog.DiscardHandler), SaveIdentity: c.saveTo,
-		Parts: Parts{
+		Parts: AgentParts{
 			Workloads: model{Host: h.trees, superseded: c.superseded}, Doctor: noDoctor{}, Engine: c.engine, Tracker: sessiontest.Tracker,
 			Dial: c.network.From(h.name), Listener: func(a string) (net.Listener, error) { return c.network.Listen(a) },
 			Images: func(string, int64) (func() error, error) { return func() error { return nil }, nil },
@@ -254,12 +254,12 @@ func (c *cluster) config(h *host) Config {
 }
 
 // host is a host, which is made when first asked for.
-func (c *cluster) host(name string) *host {
+func (c *cluster) host(name string) *agentHost {
 	c.t.Helper()
 	h := c.hosts[name]
 	if h == nil {
 		dir := c.t.TempDir()
-		h = &host{name: name, state: filepath.Join(dir, "state"), run: filepath.Join(dir, "run"), identity: c.identity(pki.Worker(name))}
+		h = &agentHost{name: name, state: filepath.Join(dir, "state"), run: filepath.Join(dir, "run"), identity: c.identity(pki.Worker(name))}
 		h.trees = c.world.Host(name, c.t.TempDir())
 		c.hosts[name] = h
 	}
@@ -267,10 +267,10 @@ func (c *cluster) host(name string) *host {
 }
 
 // work starts a host's worker.
-func (c *cluster) work(name string) *host {
+func (c *cluster) work(name string) *agentHost {
 	c.t.Helper()
 	h := c.host(name)
-	a, err := New(c.config(h))
+	a, err := newAgent(c.config(h))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 	"drover/worker/internal/tree"
 )
 
-// Config is what a worker is started with.
-type Config struct {
+// AgentConfig is what a worker is started with.
+type AgentConfig struct {
 	Name         string // the host's
 	Listen       string // "[address]:port" of the SSH port
 	Advertise    string // host:port at which the others reach it; "" is Listen
@@ -68,12 +68,12 @@ type Config struct {
 	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
 
-	// Parts replace what New would make itself; tests use them.
-	Parts Parts
+	// Parts replace what newAgent would make itself; tests use them.
+	Parts AgentParts
 }
 
-// Parts are a worker's replaceable components. A nil field gets the real implementation.
-type Parts struct {
+// AgentParts are a worker's replaceable components. A nil field gets the real implementation.
+type AgentParts struct {
 	Workloads Workloads
 	Doctor    Doctor
 	Engine    engine.Engine // only used for Probe
@@ -84,7 +84,7 @@ type Parts struct {
 	Images func(dir string, limit int64) (release func() error, err error)
 }
 
-func (c *Config) check() error {
+func (c *AgentConfig) check() error {
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}

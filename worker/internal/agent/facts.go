@@ -42,7 +42,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
 	}
 	f.Engine.SoftDirty = false // a peer of protocol.Previous takes true for a worker that uses CRIU's pre-dump
-	if f.KernelLacks = kernel.Lacks(f.Engine); f.Engine.Unfit == "" {
+	if f.KernelLacks = kernel.kernelLacks(f.Engine); f.Engine.Unfit == "" {
 		f.Tracker, _ = track.Choose(f.Engine, "") // there is always a default
 	}
 	var err error
@@ -58,8 +58,8 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
 	f.Problems = a.drift.All()
-	if diskspace.Full(a.cfg.StateDir) { // first, because the leader keeps only so many
-		f.Problems = append([]reason.Reason{diskspace.Problem(a.cfg.StateDir, "it cannot record moves, starts or restore points")}, f.Problems...)
+	if diskspace.DiskIsFull(a.cfg.StateDir) { // first, because the leader keeps only so many
+		f.Problems = append([]reason.Reason{diskspace.DiskProblem(a.cfg.StateDir, "it cannot record moves, starts or restore points")}, f.Problems...)
 	}
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, capacity.Store), Spill: capacity.Spill}
@@ -87,8 +87,8 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	return f, nil
 }
 
-// CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
-func CheckSpill(dir string) error {
+// checkSpill creates the directory AgentConfig.StoreSpill and checks that stores can spill to it.
+func checkSpill(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
 		err = sealed.Check(dir)

@@ -15,7 +15,7 @@ import (
 // beat sends a heartbeat every second until ctx is done. It logs only the first of consecutive failures.
 func (a *Agent) beat(ctx context.Context) {
 	heart, unheard, removed := &uplink.Heart{To: a.coordinators}, false, false
-	uplink.Pace(ctx, func() error {
+	uplink.HeartPace(ctx, func() error {
 		err := a.beatOnce(ctx, heart)
 		refused := noMember(err)
 		switch {
@@ -88,7 +88,7 @@ func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatRe
 
 // superseded fences a local tree whose workload was given to another host at epoch, while this host was presumed dead.
 func (a *Agent) superseded(ctx context.Context, name string, epoch migration.Epoch) {
-	ctx, cancel := context.WithTimeout(ctx, uplink.BeatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, uplink.beatTimeout)
 	defer cancel()
 	if err := a.workloads.Superseded(ctx, name, epoch); err != nil {
 		a.log.Error("a tree lives here and on another host, and could not be fenced yet", "workload", name, "error", err)

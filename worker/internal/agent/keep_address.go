@@ -12,18 +12,18 @@ import (
 )
 
 // KeepAddress implements workerapi.Calls.
-func (service) KeepAddress(_ context.Context, spec workload.Spec) (string, error) {
+func (apiServer) KeepAddress(_ context.Context, spec workload.Spec) (string, error) {
 	if err := spec.ValidateStored(); err != nil {
 		return "", err
 	}
-	address, err := netip.ParsePrefix(spec.Address)
+	addr, err := netip.ParsePrefix(spec.Address)
 	if err != nil || spec.Network != "" {
 		return "", errs.New(errs.Invalid, "service %s has no address in a subnet of this host", spec.Name)
 	}
 	if !supervisor.Booted() {
 		return "", errs.New(errs.Refused, "the host does not run systemd")
 	}
-	link, err := network.LinkFor(spec.Link, address)
+	link, err := network.LinkFor(spec.Link, addr)
 	if err != nil {
 		return "", err
 	}
@@ -33,5 +33,5 @@ func (service) KeepAddress(_ context.Context, spec workload.Spec) (string, error
 	} else if spec.Traits().Supervised {
 		before = supervisor.Systemd(spec.Find.Unit).Name
 	}
-	return bootaddress.Keep(address, link, before)
+	return bootaddress.KeepAtBoot(addr, link, before)
 }

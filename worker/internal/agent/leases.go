@@ -67,7 +67,7 @@ func (a *Agent) servePromises(ctx context.Context, l net.Listener) error {
 }
 
 // RevokeLease implements workerapi.Calls.
-func (s service) RevokeLease(_ context.Context, name string, r lease.Revocation) (time.Duration, error) {
+func (s apiServer) RevokeLease(_ context.Context, name string, r lease.Revocation) (time.Duration, error) {
 	return s.guarantor.Revoke(name, r)
 }
 

@@ -10,7 +10,7 @@ import (
 	"drover/worker/internal/host/packages"
 )
 
-func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (workerapi.LocalState, error) {
+func (s apiServer) LocalState(ctx context.Context, q workerapi.LocalQuery) (workerapi.LocalState, error) {
 	if s.local == nil {
 		return workerapi.LocalState{}, errors.ErrUnsupported
 	}
@@ -23,10 +23,10 @@ func (s service) LocalState(ctx context.Context, q workerapi.LocalQuery) (worker
 		return workerapi.LocalState{}, err
 	}
 	accounts, err := s.jobs.Accounts().Items(ctx)
-	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs, accounts, packages.Items(dpkg.Read("")))}, err
+	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs, accounts, packages.Items(dpkg.ReadDatabase("")))}, err
 }
 
-func (s service) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {
+func (s apiServer) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {
 	if s.local == nil {
 		return errors.ErrUnsupported
 	}

@@ -26,25 +26,25 @@ func (a *Agent) openRouter() {
 	})
 }
 
-func (s service) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.Transit, error) {
+func (s apiServer) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.Transit, error) {
 	return s.router.Transit(q.List, q.Forget)
 }
 
-func (s service) Reset(_ context.Context, name string, connections []routes.Connection) error {
+func (s apiServer) Reset(_ context.Context, name string, connections []routes.Connection) error {
 	if err := workload.ValidName("service", name); err != nil {
 		return err
 	}
 	return routed.SocketsOf(s.router, name).Reset(connections)
 }
 
-func (s service) Connected(_ context.Context, name string, connections []routes.Connection) (bool, error) {
+func (s apiServer) Connected(_ context.Context, name string, connections []routes.Connection) (bool, error) {
 	if err := workload.ValidName("service", name); err != nil {
 		return false, err
 	}
 	return routed.SocketsOf(s.router, name).Connected(connections)
 }
 
-func (s service) CheckRange(_ context.Context, n routes.Network) error {
+func (s apiServer) CheckRange(_ context.Context, n routes.Network) error {
 	if err := n.Check(); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 	"drover/worker/session/rules"
 )
 
-// makeParts creates the components that Config.Parts leaves nil.
+// makeParts creates the components that AgentConfig.Parts leaves nil.
 func (a *Agent) makeParts() error {
 	p := a.cfg.Parts
 	if p.Engine == nil {
@@ -32,7 +32,7 @@ func (a *Agent) makeParts() error {
 		a.tracker = a.chooseTracker
 	}
 	a.guard = a.newGuard() // a tree may end as soon as the workloads are open
-	digests := digest.New()
+	digests := digest.NewDigestCache()
 	a.workloads = p.Workloads
 	var mayMoveCold func(context.Context, workload.Status) error
 	var attached doctor.Attached

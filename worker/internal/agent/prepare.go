@@ -15,7 +15,7 @@ import (
 	"drover/worker/internal/workloads/attached"
 )
 
-func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error) {
+func (s apiServer) Needs(ctx context.Context, name string) (workerapi.Needs, error) {
 	here, err := s.Workloads(ctx)
 	if err = cmp.Or(err, s.errNoAccounts()); err != nil {
 		return workerapi.Needs{}, err
@@ -46,7 +46,7 @@ func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error
 }
 
 // sized returns those files that this host can send ahead, with their sizes.
-func (s service) sized(ctx context.Context, files []workerapi.NeededFile) (all []workerapi.NeededFile, err error) {
+func (s apiServer) sized(ctx context.Context, files []workerapi.NeededFile) (all []workerapi.NeededFile, err error) {
 	for _, f := range files {
 		if f.Bytes, err = s.local.SizeAhead(ctx, f.Path, f.Except); err == nil {
 			all = append(all, f)
@@ -67,36 +67,36 @@ func (a *Agent) newPreparation() *prepare.Target {
 	return t
 }
 
-// errNoAccounts is the answer of an agent whose Config.Parts has the workloads.
-func (s service) errNoAccounts() error {
+// errNoAccounts is the answer of an agent whose AgentConfig.Parts has the workloads.
+func (s apiServer) errNoAccounts() error {
 	if s.preparation.Accounts == nil {
 		return errs.New(errs.Refused, "host %s has no accounts and packages of its own", s.cfg.Name)
 	}
 	return nil
 }
 
-func (s service) HostNeeds(ctx context.Context) (workerapi.HostNeeds, error) {
+func (s apiServer) HostNeeds(ctx context.Context) (workerapi.HostNeeds, error) {
 	if err := s.errNoAccounts(); err != nil {
 		return workerapi.HostNeeds{}, err
 	}
 	return s.preparation.HostNeeds(ctx)
 }
 
-func (s service) Prepared(ctx context.Context) (workerapi.Prepared, error) {
+func (s apiServer) Prepared(ctx context.Context) (workerapi.Prepared, error) {
 	if err := s.errNoAccounts(); err != nil {
 		return workerapi.Prepared{}, err
 	}
 	return s.preparation.Prepared(ctx)
 }
 
-func (s service) Prepare(ctx context.Context, order workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
+func (s apiServer) Prepare(ctx context.Context, order workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
 	if err := s.errNoAccounts(); err != nil {
 		return err
 	}
 	return s.preparation.Prepare(ctx, order, send)
 }
 
-func (s service) SendNeeded(ctx context.Context, file workerapi.NeededFile, send func([]byte) error) error {
+func (s apiServer) SendNeeded(ctx context.Context, file workerapi.NeededFile, send func([]byte) error) error {
 	const pieceBytes = 1 << 20
 	if err := s.errNoAccounts(); err != nil {
 		return err
@@ -112,14 +112,14 @@ type pieceWriter func([]byte) error
 
 func (send pieceWriter) Write(p []byte) (int, error) { return len(p), send(p) }
 
-func (s service) ReceiveNeeded(_ context.Context, piece workerapi.NeededPiece) error {
+func (s apiServer) ReceiveNeeded(_ context.Context, piece workerapi.NeededPiece) error {
 	if err := s.errNoAccounts(); err != nil {
 		return err
 	}
 	return s.preparation.Receive(piece)
 }
 
-func (s service) OwnCopies(ctx context.Context, names []string) ([]workerapi.OwnCopy, error) {
+func (s apiServer) OwnCopies(ctx context.Context, names []string) ([]workerapi.OwnCopy, error) {
 	found, err := s.preparation.OwnCopies(ctx, slices.DeleteFunc(slices.Clone(names), jobs.IsName))
 	if err != nil {
 		return nil, err

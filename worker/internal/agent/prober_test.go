@@ -18,14 +18,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// probed is an engine that can only be asked what it can do.
-type probed struct {
+// agentProbed is an engine that can only be asked what it can do.
+type agentProbed struct {
 	engine.Engine
 	probe func(context.Context) (engine.Features, error)
 	asked *atomic.Int32
 }
 
-func (p probed) Probe(ctx context.Context) (engine.Features, error) {
+func (p agentProbed) Probe(ctx context.Context) (engine.Features, error) {
 	p.asked.Add(1)
 	return p.probe(ctx)
 }
@@ -34,8 +34,8 @@ func (p probed) Probe(ctx context.Context) (engine.Features, error) {
 var able = engine.Features{Engine: "model", Version: "4.2.1", LazyPages: true, WPAsync: true}
 
 // deaf is an engine whose CRIU cannot even be killed: it answers when end is closed.
-func deaf(end chan struct{}) probed {
-	return probed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) { <-end; return able, nil }}
+func deaf(end chan struct{}) agentProbed {
+	return agentProbed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) { <-end; return able, nil }}
 }
 
 // A host that is not heard of is called lost with its trees.
@@ -98,7 +98,7 @@ func TestWhatIsMissingIsLookedForAgainAndWhatIsThereIsNot(t *testing.T) {
 	}{{"lazy pages", busy, nil}, {"the tracker", unwatched, nil}, {"a CRIU", old, nil}, {"an answer", engine.Features{}, errors.New("no such file")}, {"nothing", able, nil}} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := probed{asked: new(atomic.Int32)}
+				e := agentProbed{asked: new(atomic.Int32)}
 				e.probe = func(context.Context) (engine.Features, error) {
 					if e.asked.Load() == 1 {
 						return c.f, c.err
@@ -137,7 +137,7 @@ func TestAnAnswerThatIsWorseChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := able
 		first.WPAsync = false
-		e := probed{asked: new(atomic.Int32)}
+		e := agentProbed{asked: new(atomic.Int32)}
 		e.probe = func(context.Context) (engine.Features, error) {
 			switch e.asked.Load() {
 			case 1:
@@ -200,7 +200,7 @@ func TestACheckpointRightAfterTheStartWaitsForTheFirstAnswer(t *testing.T) {
 
 func TestACRIUThatWasReplacedIsAskedAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "criu")
-	e := probed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) {
+	e := agentProbed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) {
 		f := able
 		version, err := os.ReadFile(path)
 		f.Path, f.Version = path, string(version)

@@ -22,7 +22,7 @@ func (a *Agent) quarantine(ctx context.Context) {
 	a.warden.Run(ctx)
 }
 
-// warded adapts the Agent to quarantine.Host.
+// warded adapts the Agent to quarantine.QuarantineHost.
 type warded struct{ a *Agent }
 
 func (w warded) Protected(ctx context.Context) map[string][]string {

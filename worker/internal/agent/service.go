@@ -10,18 +10,18 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// service implements workerapi.Calls. It inherits the calls of Agent, and new calls become methods of it.
-type service struct {
+// apiServer implements workerapi.Calls. It inherits the calls of Agent, and new calls become methods of it.
+type apiServer struct {
 	rpc.Seal
 	*Agent
 }
 
 // served returns the calls that the API serves.
-func (a *Agent) served() workerapi.Calls { return service{Agent: a} }
+func (a *Agent) served() workerapi.Calls { return apiServer{Agent: a} }
 
 // Update implements workerapi.Calls. For a protected workload, it also causes a restore point with the new spec to be
 // taken within seconds.
-func (s service) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+func (s apiServer) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	began := time.Now()
 	st, err := s.giveAddress(spec, spec.UpdateWith("--address "+spec.Address+" --spare SPARE"), func() (workload.Status, error) {
 		return s.workloads.Update(ctx, spec, epoch, grace)
@@ -35,7 +35,7 @@ func (s service) Update(ctx context.Context, spec workload.Spec, epoch migration
 }
 
 // StartOnFiles implements workerapi.Calls. It keeps the restore point unchanged while it is in use.
-func (s service) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
+func (s apiServer) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
 	dir, release, err := s.kept.Use(req.Dir, req.Key)
 	if err != nil {
 		return workload.Status{}, err
@@ -50,14 +50,14 @@ func (s service) StartOnFiles(ctx context.Context, name string, req workerapi.Fi
 
 // Release implements workerapi.Calls. It first stops taking restore points, which detaches their page tracker from the
 // tree.
-func (s service) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+func (s apiServer) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	if err := s.guard.Unprotect(ctx, name); err != nil {
 		return err
 	}
 	return s.workloads.Release(ctx, name, epoch)
 }
 
-func (s service) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
+func (s apiServer) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
 	var st workload.Status
 	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
 		here, err := s.workloads.Workloads(ctx)

@@ -12,13 +12,13 @@ import (
 )
 
 // RestoreSet implements workerapi.Calls.
-func (s service) RestoreSet(ctx context.Context, req workerapi.SetRestore) ([]workload.Status, error) {
+func (s apiServer) RestoreSet(ctx context.Context, req workerapi.SetRestore) ([]workload.Status, error) {
 	var names []string
 	for _, m := range req.Members {
 		names = append(names, m.Name)
 	}
 	all := make([]workload.Status, len(names))
-	err := joint.Run(ctx, names, func(ctx context.Context, i int) (err error) {
+	err := joint.RestoreTogether(ctx, names, func(ctx context.Context, i int) (err error) {
 		if m := req.Members[i]; m.FilesOnly {
 			all[i], err = s.StartOnFiles(ctx, m.Name, workerapi.FilesRequest{Dir: m.Dir, Epoch: m.Epoch, Key: m.Key})
 		} else {
@@ -30,13 +30,13 @@ func (s service) RestoreSet(ctx context.Context, req workerapi.SetRestore) ([]wo
 }
 
 // DrillSet implements workerapi.Calls.
-func (s service) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]workerapi.DrillReport, error) {
+func (s apiServer) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]workerapi.DrillReport, error) {
 	var names []string
 	for _, m := range req.Members {
 		names = append(names, m.Name)
 	}
 	reports, failures := make([]workerapi.DrillReport, len(names)), make([]error, len(names))
-	refused := joint.Run(ctx, names, func(ctx context.Context, i int) error {
+	refused := joint.RestoreTogether(ctx, names, func(ctx context.Context, i int) error {
 		if reports[i], failures[i] = s.Drill(ctx, names[i], req.Members[i].DrillRequest); reports[i].Error != "" {
 			return errors.New(reports[i].Error)
 		}
@@ -49,7 +49,7 @@ func (s service) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]worker
 }
 
 // Rehearse implements workerapi.Calls. It keeps the restore points unchanged while they are in use.
-func (s service) Rehearse(ctx context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error) {
+func (s apiServer) Rehearse(ctx context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error) {
 	for i, m := range req.Members {
 		dir, release, err := s.kept.Use(m.Dir, m.Key)
 		if err != nil {

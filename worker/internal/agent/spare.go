@@ -26,10 +26,10 @@ var errReaddressed = errs.New(errs.Conflict, "this host's address has changed, a
 	WithNext("systemd does that by itself")
 
 // newExchange returns the Exchange of a worker that is not running yet.
-func (a *Agent) newExchange() *spare.Exchange {
-	return &spare.Exchange{
+func (a *Agent) newExchange() *spare.SpareExchange {
+	return &spare.SpareExchange{
 		Host: a.cfg.Name, File: filepath.Join(a.cfg.StateDir, "spares.json"), Boot: a.boot.ID(), Log: a.log,
-		Worker: spare.Worker{File: a.cfg.File, Listen: a.cfg.Listen, Advertise: a.cfg.Advertise, Tunnel: a.cfg.Network.Address},
+		Worker: spare.SpareWorker{File: a.cfg.File, Listen: a.cfg.Listen, Advertise: a.cfg.Advertise, Tunnel: a.cfg.Network.Address},
 	}
 }
 
@@ -75,12 +75,12 @@ func (a *Agent) giveAddress(spec workload.Spec, advice string, take func() (work
 const adoptWithSpare = "repeat the adoption with --spare SPARE"
 
 // Start implements workerapi.Calls.
-func (s service) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+func (s apiServer) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
 	return s.giveAddress(spec, adoptWithSpare, func() (workload.Status, error) { return s.workloads.Start(ctx, spec, epoch) })
 }
 
 // CheckSpare implements workerapi.Calls.
-func (s service) CheckSpare(ctx context.Context, req workerapi.SpareRequest) (report workerapi.SpareReport, err error) {
+func (s apiServer) CheckSpare(ctx context.Context, req workerapi.SpareRequest) (report workerapi.SpareReport, err error) {
 	addr := req.Address.Addr()
 	report.WasOwn = s.exchange.WasOwn(addr)
 	if !req.Spare.IsValid() {
@@ -114,7 +114,7 @@ func (s service) CheckSpare(ctx context.Context, req workerapi.SpareRequest) (re
 }
 
 // othersBeside returns the other global addresses of the link that has addr, without those of workloads.
-func (s service) othersBeside(ctx context.Context, addr, spare netip.Addr) (others []netip.Addr, err error) {
+func (s apiServer) othersBeside(ctx context.Context, addr, spare netip.Addr) (others []netip.Addr, err error) {
 	all, err := hostaddr.List()
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (s service) othersBeside(ctx context.Context, addr, spare netip.Addr) (othe
 }
 
 // inventories inspects the running workloads that may have ports in the host's network, and the adoptees.
-func (s service) inventories(ctx context.Context, adoptees []workload.Spec) (all []workerapi.Inventory, err error) {
+func (s apiServer) inventories(ctx context.Context, adoptees []workload.Spec) (all []workerapi.Inventory, err error) {
 	here, err := s.Workloads(ctx)
 	if err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ func portText(l workerapi.Listener) string {
 	return strconv.Itoa(l.Port)
 }
 
-func (s service) readdressed(restarts bool) (r workerapi.Readdressed) {
+func (s apiServer) readdressed(restarts bool) (r workerapi.Readdressed) {
 	if restarts {
 		r.Replaced = s.started
 	}
@@ -185,19 +185,19 @@ func (s service) readdressed(restarts bool) (r workerapi.Readdressed) {
 }
 
 // TakeSpare implements workerapi.Calls.
-func (s service) TakeSpare(ctx context.Context, req workerapi.SpareRequest) (workerapi.Readdressed, error) {
+func (s apiServer) TakeSpare(ctx context.Context, req workerapi.SpareRequest) (workerapi.Readdressed, error) {
 	restarts, err := s.exchange.Offer(ctx, req)
 	return s.readdressed(restarts), err
 }
 
 // ReturnSpare implements workerapi.Calls.
-func (s service) ReturnSpare(ctx context.Context, req workerapi.SpareRequest) (workerapi.Readdressed, error) {
+func (s apiServer) ReturnSpare(ctx context.Context, req workerapi.SpareRequest) (workerapi.Readdressed, error) {
 	restarts, err := s.exchange.Withdraw(ctx, req)
 	return s.readdressed(restarts), err
 }
 
 // InheritAddress implements workerapi.Calls.
-func (s service) InheritAddress(ctx context.Context, spec workload.Spec) (r workerapi.Readdressed, err error) {
+func (s apiServer) InheritAddress(ctx context.Context, spec workload.Spec) (r workerapi.Readdressed, err error) {
 	address, err := netip.ParsePrefix(spec.Address)
 	if err != nil || !heldBy(spec).IsValid() {
 		return r, errs.New(errs.Invalid, "service %s has no address in a subnet of this host", spec.Name)

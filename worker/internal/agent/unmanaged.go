@@ -17,7 +17,7 @@ import (
 // inspectionsAtOnce is how many trees ExamineAll inspects at a time. An inspection mostly waits.
 const inspectionsAtOnce = 4
 
-func (s service) ExamineAll(ctx context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
+func (s apiServer) ExamineAll(ctx context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
 	var trees []workload.Status
 	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
 		here, err := s.workloads.Workloads(ctx)

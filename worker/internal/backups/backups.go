@@ -1,5 +1,5 @@
 // Package backups stores the encrypted backups of the record that a leader sends, and applies their retention rule. It
-// cannot read them. Start with Store.
+// cannot read them. Start with backupStore.
 package backups
 
 import (
@@ -22,8 +22,8 @@ const (
 	latestName = "latest" + suffix // a link to the backup that came last
 )
 
-// Store keeps backups in Dir, as CLUSTER/TIME.backup. It is safe for concurrent use.
-type Store struct {
+// backupStore keeps backups in Dir, as CLUSTER/TIME.backup. It is safe for concurrent use.
+type backupStore struct {
 	Dir string
 
 	mu      sync.Mutex
@@ -33,7 +33,7 @@ type Store struct {
 
 // Add stores a piece, and returns the path that the backup has when it is complete. A first piece discards what has come
 // of another backup.
-func (s *Store) Add(p workerapi.BackupPiece) (path string, err error) {
+func (s *backupStore) Add(p workerapi.BackupPiece) (path string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	dir := filepath.Join(s.Dir, p.Cluster)

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOnlyACompleteBackupCountsAndRemovesOlderOnes(t *testing.T) {
-	s, at := &Store{Dir: t.TempDir()}, time.Date(2026, 1, 1, 0, 30, 0, 0, time.UTC)
+	s, at := &backupStore{Dir: t.TempDir()}, time.Date(2026, 1, 1, 0, 30, 0, 0, time.UTC)
 	add := func(hour int, offset int64, data string, last bool) error {
 		_, err := s.Add(workerapi.BackupPiece{
 			Cluster: "home", Time: at.Add(time.Duration(hour) * time.Hour), Offset: offset, Data: []byte(data), Last: last,

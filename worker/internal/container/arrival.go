@@ -132,7 +132,7 @@ func (c Created) Open(conn *net.UnixConn, runtime, manager int, s Streams) (_ *A
 	if a.Inherit[engine.Launcher], err = conn.File(); err != nil {
 		return nil, err
 	}
-	return a, json.NewEncoder(conn).Encode(criushim.Terms{Manager: manager})
+	return a, json.NewEncoder(conn).Encode(criushim.ShimTerms{Manager: manager})
 }
 
 // Close disconnects from the runtime. Its restore fails unless an engine has taken it over.

@@ -32,7 +32,7 @@ type Manager struct {
 	// end. release is never nil. HoldChecks itself is nil if the manager's checks cannot be delayed.
 	HoldChecks func(ctx context.Context, id, group string) (release func(), err error)
 	// Log returns the reader of a container's output. It is nil if drover cannot read the manager's logs.
-	Log func(id string) foreign.Reader
+	Log func(id string) foreign.ForeignLog
 }
 
 // Runner finds, starts and stops containers, and controls who else may start them.
@@ -68,16 +68,16 @@ type Mover interface {
 	// this host already has.
 	Plan(ctx context.Context, inv workerapi.Inventory) (Container, error)
 	// Export returns the records of a disarmed container. It does not touch the processes.
-	Export(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
+	Export(ctx context.Context, c Container, dir criushim.ShimDir) (Records, error)
 	// Import creates a container from records, disarmed and with its starts blocked. It returns once the container's runtime
 	// waits for the restore. Remove undoes Import, even after an error.
-	Import(ctx context.Context, c Container, r Records, dir criushim.Dir) (*Arrival, error)
+	Import(ctx context.Context, c Container, r Records, dir criushim.ShimDir) (*Arrival, error)
 	// AwaitLog waits until all output of a frozen container has reached its log file, or a short timeout has passed.
 	AwaitLog(ctx context.Context, c Container)
 	// Settle waits until the manager can be asked about a container whose restored processes have begun to run.
 	Settle(ctx context.Context, c Container) error
 	// Remove removes a container whose processes are dead, and the named volumes that were made for it.
-	Remove(ctx context.Context, c Container, dir criushim.Dir) error
+	Remove(ctx context.Context, c Container, dir criushim.ShimDir) error
 	// Depart follows Remove on a host that the container has moved away from. It renames or removes the files from which a
 	// user could create a second copy there, such as compose files.
 	Depart(ctx context.Context, c Container) error
@@ -98,12 +98,12 @@ type Images interface {
 // Restorer has what checkpoints, restore points and cold moves need besides a Mover.
 type Restorer interface {
 	// Save is Mover.Export for a container that keeps running here with its restart policy.
-	Save(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
+	Save(ctx context.Context, c Container, dir criushim.ShimDir) (Records, error)
 	// Create is Mover.Import without processes: the container gets its staged files, and is not started.
-	Create(ctx context.Context, c Container, r Records, dir criushim.Dir) (Container, error)
+	Create(ctx context.Context, c Container, r Records, dir criushim.ShimDir) (Container, error)
 	// Displace removes a container that has ended, if it exists. It keeps the writable layer and the log in a new directory
 	// below store, and returns the path of that directory.
-	Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error)
+	Displace(ctx context.Context, id, store string, dir criushim.ShimDir) (aside string, err error)
 }
 
 // DisplacedNote begins the note that names the directory which Restorer.Displace has returned.

@@ -38,7 +38,7 @@ func init() {
 		},
 		"headless child": func() error {
 			return child("end main thread", func(c *exec.Cmd) error {
-				return waitFor(func() bool { return processes.LacksMainThread(c.Process.Pid) })
+				return waitFor(func() bool { return processes.lacksMainThread(c.Process.Pid) })
 			})
 		},
 		"vfork": func() error {
@@ -147,11 +147,11 @@ func noGoDetails(inv workerapi.Inventory) (details []string) {
 func TestLastingStatesThatCRIUCannotDumpAreNoGo(t *testing.T) {
 	for what, want := range map[string][]*base.Blocker{
 		"headless child,trap,covered,thread pidfd,outer pidfd,cork,waiting tcp,unix data,clock": {
-			processes.EndedMainThread, processes.PendingTrap, files.CoveredFile, descriptors.ThreadPidfd, descriptors.OuterPidfd, sockets.Corked, sockets.UnacceptedTCP, sockets.UnacceptedUnix, processes.OtherClock,
+			processes.endedMainThread, processes.pendingTrap, files.coveredFile, descriptors.threadPidfd, descriptors.outerPidfd, sockets.corked, sockets.unacceptedTCP, sockets.unacceptedUnix, processes.otherClock,
 		},
-		"unix closed,vfork": {sockets.UnacceptedUnix, processes.InVfork},
-		"packet pipe,mapped tcp,located fifo,shared directories": {descriptors.PacketPipe, sockets.MappedTCP, descriptors.PathOnly, processes.SharedParts[1].Blocker},
-		"memfd program,lookup": {processes.FromMemory, sockets.OpenLookup},
+		"unix closed,vfork": {sockets.unacceptedUnix, processes.inVfork},
+		"packet pipe,mapped tcp,located fifo,shared directories": {descriptors.packetPipe, sockets.mappedTCP, descriptors.pathOnly, processes.sharedParts[1].Blocker},
+		"memfd program,lookup": {processes.fromMemory, sockets.openLookup},
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
@@ -169,7 +169,7 @@ func TestLastingStatesThatCRIUCannotDumpAreNoGo(t *testing.T) {
 
 func TestAStateThatPassesIsNoFinding(t *testing.T) {
 	in, asked := newInspection(adopted()), 0
-	in.tree.Suspects.Add(processes.InVfork, base.Owner{}, func() bool { asked++; return asked < 3 })
+	in.tree.Suspects.Add(processes.inVfork, base.Owner{}, func() bool { asked++; return asked < 3 })
 	if err := in.confirmBlockers(t.Context()); err != nil || len(in.tree.Findings.List) > 0 {
 		t.Errorf("%v, %+v", err, in.tree.Findings.List)
 	}
@@ -179,10 +179,10 @@ func TestProcessesThatShareTheirMemoryAreFound(t *testing.T) {
 	tree, _ := victim(t, "shared directories,vfork")
 	var procs []base.Process
 	waitFor(func() bool { procs, _ = base.TreeOf(tree.Pid); return len(procs) == 3 })
-	if a, b, found := processes.Sharing(procs, proc.Memory); !found || a.Pid != tree.Pid || !proc.SharesMemory(a.Pid, b.Pid) {
+	if a, b, found := processes.processSharing(procs, proc.Memory); !found || a.Pid != tree.Pid || !proc.SharesMemory(a.Pid, b.Pid) {
 		t.Errorf("%+v and %+v: %v", a, b, found)
 	}
-	if _, _, found := processes.Sharing(procs[1:], proc.Memory); found {
+	if _, _, found := processes.processSharing(procs[1:], proc.Memory); found {
 		t.Error("the children are said to share their memory")
 	}
 }

@@ -38,7 +38,7 @@ func (in *inspection) checkDump(caps uint64) (engine.Options, []workerapi.Findin
 		Outlets: in.sockets.LogSockets, Tuns: len(in.devices.Tuns) > 0,
 		Service: tree.IsService, Seated: tree.UsesPlaceholder, PidNS: tree.InGivenPidNS,
 	}
-	machine.CheckWorker(f, caps)
+	machine.checkWorker(f, caps)
 	in.processes.Check(f)
 	in.anonymous.Check(f)
 	in.sockets.CheckFamilies(f)
@@ -68,13 +68,13 @@ func (in *inspection) checkDump(caps uint64) (engine.Options, []workerapi.Findin
 // this host's workloads.
 func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Status, here []workload.Status) error {
 	tree := in.tree
-	if err := processes.InspectTaskState(tree); err != nil {
+	if err := processes.inspectTaskState(tree); err != nil {
 		return errs.Wrap(err, "look at service %s", w.Name)
 	}
 	if err := in.confirmBlockers(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(network.FindFollowers(tree, sets.Mentions(w)), in.sockets.CheckOwners()); err != nil {
+	if err := errors.Join(network.findFollowers(tree, sets.setMentions(w)), in.sockets.CheckOwners()); err != nil {
 		return errs.Wrap(err, "look at the sockets of service %s", w.Name)
 	}
 	watched := keeper.Tree{Spec: w.Spec, State: w.State, OutputHeld: w.OutputHeld, HasTaskState: slices.Contains(tree.Inv.Needs, workerapi.TaskState)}
@@ -85,17 +85,17 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 		tree.Findings.Refuse("keeper", errs.NextOf(err), "%s", err)
 		tree.Findings.OnlyLive() // for a leader of protocol.Previous, which does not know this check
 	}
-	descriptors.CheckWatches(tree)
+	descriptors.checkWatches(tree)
 	in.files.CheckDatabases()
-	files.CheckInodes(tree)
-	memory.Measure(tree)
-	memory.CheckReservations(tree)
-	descriptors.CheckTailCommands(tree)
+	files.checkInodes(tree)
+	memory.measureMemory(tree)
+	memory.checkReservations(tree)
+	descriptors.checkTailCommands(tree)
 	tree.Inv.NeedsPrevious = true
 	if err := in.files.Digest(ctx, d.Digests); err != nil {
 		return errs.Wrap(err, "read the files of service %s", w.Name)
 	}
-	if err := files.MeasureRoot(ctx, tree, w); err != nil {
+	if err := files.measureRoot(ctx, tree, w); err != nil {
 		return errs.Wrap(err, "look at the root of service %s", w.Name)
 	}
 	startFiles, err := d.inspectAttached(ctx, tree, w)
@@ -105,24 +105,24 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := services.InspectManager(ctx, tree, w, here); err != nil {
 		return errs.Wrap(err, "look for the manager of service %s", w.Name)
 	}
-	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
+	if err := memory.findKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
 		return errs.Wrap(err, "look at the memory of service %s", w.Name)
 	}
-	if err := processes.InspectSettings(tree, w); err != nil {
+	if err := processes.inspectSettings(tree, w); err != nil {
 		return errs.Wrap(err, "look at the settings of service %s", w.Name)
 	}
-	if err := network.Inspect(tree, w, in.devices.Tuns); err != nil {
+	if err := network.inspectNetwork(tree, w, in.devices.Tuns); err != nil {
 		return errs.Wrap(err, "look at the network of service %s", w.Name)
 	}
-	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
+	if err := sets.inspectSet(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
 		return errs.Wrap(err, "look for the services that %s talks to", w.Name)
 	}
 	services.CheckNodeName(tree)
 	services.CheckSambaName(tree)
-	if err := volumes.RecordPaths(ctx, tree, startFiles, bindsOf(tree)); err != nil {
+	if err := volumes.recordPaths(ctx, tree, startFiles, bindsOf(tree)); err != nil {
 		return err
 	}
-	processes.RecordAccounts(tree)
+	processes.recordAccounts(tree)
 	if tree.Container != nil {
 		in.asOnHost()
 	}
@@ -132,7 +132,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := d.noteRunningJobs(ctx, tree); err != nil {
 		return err
 	}
-	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of service %s", w.Name)
+	return errs.Wrap(volumes.inspectVolumesSource(ctx, tree, w, here), "look at the volumes of service %s", w.Name)
 }
 
 // checkTarget runs all checks on a target. The checks that it calls directly query the host themselves. If the
@@ -144,10 +144,10 @@ func (d Doctor) checkTarget(ctx context.Context, inv workerapi.Inventory, dst ta
 	if inv.Cold {
 		return append(f.List, checkColdTarget(inv, dst)...), err
 	}
-	sets.CheckInstalled(f, inv, dst.processes.MissingUsers(inv))
-	network.CheckNamespace(f, inv)
+	sets.checkInstalled(f, inv, dst.processes.MissingUsers(inv))
+	network.checkNamespace(f, inv)
 	f.List = append(f.List, checkLiveTarget(inv, dst)...)
-	ipc.CheckTarget(f, inv, d.RunDir)
+	ipc.checkTarget(f, inv, d.RunDir)
 	return f.List, err
 }
 
@@ -156,10 +156,10 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	f := &base.Findings{Host: dst.machine.Facts.Name}
 	dst.machine.CheckName(f, inv)
 	dst.machine.CheckVersions(f, inv)
-	descriptors.CheckRingsOnTarget(f, inv)
+	descriptors.checkRingsOnTarget(f, inv)
 	dst.machine.CheckCPU(f, inv)
 	dst.processes.CheckSpeculation(f, inv)
-	memory.CheckFree(f, inv, dst.machine.Facts)
+	memory.checkFree(f, inv, dst.machine.Facts)
 	dst.volumes.CheckDisks(f, inv)
 	dst.files.CheckRoot(f, inv)
 	dst.files.CheckDirectories(f, inv)
@@ -168,7 +168,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.sockets.CheckPaths(f)
 	dst.files.CheckFiles(f, inv)
 	dst.processes.CheckPids(f, inv)
-	descriptors.CheckTakenTerminals(f, dst.terminals)
+	descriptors.checkTakenTerminals(f, dst.terminals)
 	dst.network.Check(f, inv)
 	dst.processes.CheckUsers(f, inv)
 	dst.processes.CheckAccounts(f, inv, dst.services.HasUnit())
@@ -179,7 +179,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	dst.services.CheckHardening(f, inv)
 	dst.sockets.CheckLogSockets(f, inv)
 	services.CheckHostServices(f, inv, services.Provides)
-	machine.CheckWorker(f, dst.machine.Caps)
+	machine.checkWorker(f, dst.machine.Caps)
 	dst.machine.CheckCapabilities(f, inv)
 	return f.List
 }
@@ -189,7 +189,7 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	f := &base.Findings{Host: dst.machine.Facts.Name}
 	dst.machine.CheckName(f, inv)
-	memory.CheckFreeForStart(f, inv, dst.machine.Facts)
+	memory.checkFreeForStart(f, inv, dst.machine.Facts)
 	dst.volumes.CheckDisks(f, inv)
 	dst.files.CheckRoot(f, inv)
 	dst.files.CheckDirectories(f, inv)
@@ -203,7 +203,7 @@ func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 		services.CheckUnitForStart(f, inv, dst.services.Unit)
 	}
 	dst.services.CheckHardening(f, inv)
-	machine.CheckWorker(f, dst.machine.Caps)
+	machine.checkWorker(f, dst.machine.Caps)
 	return f.List
 }
 

@@ -40,17 +40,17 @@ func tree(change ...func(*workerapi.Inventory)) workerapi.Inventory {
 
 func fitting(change ...func(*target)) target {
 	p := target{
-		machine: machine.Target{
+		machine: machine.machineTarget{
 			Facts: workerapi.HostFacts{Name: "beta", Engine: engine.Features{Version: "4.2.1", Kernel: "6.12.41+deb13-amd64"}, MemoryFree: 1 << 30, DiskFree: 1 << 30},
 			CPU:   workerapi.CPU{Model: "Old Xeon", Features: []string{"avx2", "erms", "sse2"}},
-			Caps:  machine.CapabilitySet(machine.NeededCapabilities()...),
+			Caps:  machine.capabilitySet(machine.neededCapabilities()...),
 		},
-		files: files.Target{
+		files: files.filesTarget{
 			Dirs: map[string]bool{}, Packages: map[string]string{}, DiskFree: 1 << 30,
 			Files: map[string]workerapi.File{libc: {Path: libc, Size: 2000, Mode: unix.S_IFREG | 0o755, BuildID: "aabbccddeeff0011"}},
 		},
-		processes: processes.Target{TakenPids: map[int]string{}, Users: map[int]bool{100: true}},
-		network:   network.Target{Addrs: map[netip.Addr]bool{}, Link: "eth0"},
+		processes: processes.processesTarget{TakenPids: map[int]string{}, Users: map[int]bool{100: true}},
+		network:   network.networkTarget{Addrs: map[netip.Addr]bool{}, Link: "eth0"},
 	}
 	for _, c := range change {
 		c(&p)
@@ -122,15 +122,15 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"a disk is missing", func(i *workerapi.Inventory) { i.Mounts = []string{"/usr"} },
 			func(p *target) {
 				delete(p.files.Files, libc)
-				p.files.Mounts = map[string]files.Mount{"/usr": {Here: true, Fits: true}}
+				p.files.Mounts = map[string]files.sourceMount{"/usr": {Here: true, Fits: true}}
 			}, "mounts", "/usr is a file system of its own on alpha", "mount here"},
 		{"a file of a disk is missing", func(i *workerapi.Inventory) { i.Mounts = []string{"/usr"} },
 			func(p *target) {
 				delete(p.files.Files, libc)
-				p.files.Mounts = map[string]files.Mount{"/usr": {Here: true, Apart: true, Fits: true}}
+				p.files.Mounts = map[string]files.sourceMount{"/usr": {Here: true, Apart: true, Fits: true}}
 			}, "files", libc + " is not here", "copy it"},
 		{"a disk is mounted around another", func(i *workerapi.Inventory) { i.Mounts = []string{"/usr"} },
-			func(p *target) { p.files.Mounts = map[string]files.Mount{"/usr": {Here: true, Apart: true}} }, "mounts", "mounted here and not on alpha", "mount the same"},
+			func(p *target) { p.files.Mounts = map[string]files.sourceMount{"/usr": {Here: true, Apart: true}} }, "mounts", "mounted here and not on alpha", "mount the same"},
 		{"a socket's path is taken", nothing, func(p *target) { p.sockets.TakenPaths = []string{"/run/redis.sock"} }, "sockets", "listens at /run/redis.sock", "--run own"},
 		{"a thread's pid is taken", nothing, func(p *target) { p.processes.TakenPids[701] = "cron" }, "pids", "701 (cron)", "drover run"},
 		{"a port is taken", nothing, func(p *target) { p.network.Ports = []workerapi.Listener{{Proto: "tcp6", Address: "::", Port: 6379}} }, "ports", "tcp port 6379 is taken here, on ::", "address of its own"},
@@ -138,11 +138,11 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"no link for the address", withAddress, func(p *target) { p.network.LinkErr = "no link of this host has an address in the subnet" }, "address", "no link", "10.0.0.0/24"},
 		{"the source's answer does not arrive", withAddress, func(p *target) { p.network.Unheard = true }, "address", "does not answer from alpha", "same Ethernet segment"},
 		{"the address is the host's own", withAddress, func(p *target) { p.network.Addrs[netip.MustParseAddr("10.0.0.50")] = true }, "address", "this host's own", "take it off"},
-		{"a capability that the worker has not", func(i *workerapi.Inventory) { i.Processes[0].Caps |= machine.CapabilitySet("SYS_MODULE") }, nil, "capabilities",
+		{"a capability that the worker has not", func(i *workerapi.Inventory) { i.Processes[0].Caps |= machine.capabilitySet("SYS_MODULE") }, nil, "capabilities",
 			"process 700 (redis-server) holds CAP_SYS_MODULE, which", "CapabilityBoundingSet=CAP_SYS_MODULE to"},
 		{"one that the tree may still gain", func(i *workerapi.Inventory) { i.Processes[0].Bounds = ^uint64(0) >> 23 }, nil, "capabilities",
 			"process 700 (redis-server) may gain CAP_LINUX_IMMUTABLE, CAP_NET_BROADCAST", "CapabilityBoundingSet=CAP_LINUX_IMMUTABLE CAP_NET_BROADCAST"},
-		{"a worker that CRIU cannot restore under", nothing, func(p *target) { p.machine.Caps &^= machine.CapabilitySet("SYS_TIME", "MKNOD") }, "worker",
+		{"a worker that CRIU cannot restore under", nothing, func(p *target) { p.machine.Caps &^= machine.capabilitySet("SYS_TIME", "MKNOD") }, "worker",
 			"the worker here lacks CAP_SYS_TIME (a service's clocks go on where they were, in a time namespace), CAP_MKNOD (", "CapabilityBoundingSet=CAP_SYS_TIME CAP_MKNOD to"},
 		{"a fenced copy in its unit", func(i *workerapi.Inventory) { i.Unit = "redis.service" }, func(p *target) {
 			p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Fenced}}
@@ -175,9 +175,9 @@ func TestWhatIsDifferentButDoesNotMatterIsGo(t *testing.T) {
 		says  string
 	}{
 		{"a namesake that has exited", nil, func(p *target) { p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Exited}} }, "name", "no service of that name"},
-		{"a host that withholds CAP_SYS_RESOURCE", nil, func(p *target) { p.machine.Caps &^= machine.CapabilitySet("SYS_RESOURCE") }, "capabilities", "has every capability"},
+		{"a host that withholds CAP_SYS_RESOURCE", nil, func(p *target) { p.machine.Caps &^= machine.capabilitySet("SYS_RESOURCE") }, "capabilities", "has every capability"},
 		{"a disk that is a directory here", func(i *workerapi.Inventory) { i.Mounts = []string{"/usr"} },
-			func(p *target) { p.files.Mounts = map[string]files.Mount{"/usr": {Here: true, Fits: true}} }, "files", "here and equal"},
+			func(p *target) { p.files.Mounts = map[string]files.sourceMount{"/usr": {Here: true, Fits: true}} }, "files", "here and equal"},
 		{"a newer kernel", nil, func(p *target) { p.machine.Facts.Engine.Kernel = "7.0.1" }, "kernel", "not older"},
 		{"an older kernel that has all", nil, func(p *target) { p.machine.Facts.Engine.Kernel = "6.1.0" }, "kernel", "nothing that is known to matter"},
 		{"fast string instructions", nil, func(p *target) { p.machine.CPU.Features = []string{"avx2", "sse2"} }, "cpu", "does not notice: erms"},

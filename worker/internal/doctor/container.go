@@ -33,7 +33,7 @@ func inspectContainer(ctx context.Context, w workload.Status, report *container.
 		f.Refuse(base.ContainerCheck, "try again when it has ended", "an exec session or a health check would stay behind: %s", base.Who(in.processes.Orphans))
 		f.OnlyLive()
 	}
-	if watchers := descriptors.WatchersOfRoot(in.tree); len(watchers) > 0 {
+	if watchers := descriptors.watchersOfRoot(in.tree); len(watchers) > 0 {
 		f.Refuse(base.ContainerCheck, "put what it watches on a volume", "CRIU cannot dump an inotify watch in the container's root: %s", base.Who(watchers))
 		f.OnlyLive()
 	}
@@ -43,7 +43,7 @@ func inspectContainer(ctx context.Context, w workload.Status, report *container.
 	in.processes.Orphans = nil // they are reported above, with advice that fits a container
 	in.sockets.IgnorePipesTo(report.Monitor)
 	in.files.ApplyContainerMounts()
-	in.tree.Inv.Options, in.tree.Findings.List = in.checkDump(machine.OwnCapabilities())
+	in.tree.Inv.Options, in.tree.Findings.List = in.checkDump(machine.ownCapabilities())
 	in.tree.Findings.List = append(f.List, in.tree.Findings.List...)
 	return in, nil
 }
@@ -76,7 +76,7 @@ func (in *inspection) asOnHost() {
 
 // checkContainer asks this host's container manager whether it can take the tree. It adds nothing for other workloads.
 func checkContainer(ctx context.Context, f *base.Findings, inv workerapi.Inventory) error {
-	all, err := drivers.For(inv.Spec).Target.Check(ctx, inv)
+	all, err := drivers.Driver(inv.Spec).Target.Check(ctx, inv)
 	addManagerFindings(f, append(all, checks.SameContents(ctx, inv)...))
 	return err
 }

@@ -25,9 +25,9 @@ import (
 type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
-	Digests   *digest.Cache // caches the hashes of files that were compared
-	Peers     *peers.Finder // finds the workloads that talk to each other
-	RunDir    string        // the worker's run directory
+	Digests   *digest.DigestCache // caches the hashes of files that were compared
+	Peers     *peers.Finder       // finds the workloads that talk to each other
+	RunDir    string              // the worker's run directory
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
 	// Tunnel tests cluster networks. If it is nil, this host refuses workloads that are in one.
@@ -55,8 +55,8 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if w.Pid == 0 || !base.Alive(w.State) {
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "service %s on %s is %s: it has no processes to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
-	if processes.LacksMainThread(w.Pid) { // /proc shows nothing of such a process
-		return workerapi.Inventory{}, errs.New(errs.Refused, "service %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
+	if processes.lacksMainThread(w.Pid) { // /proc shows nothing of such a process
+		return workerapi.Inventory{}, errs.New(errs.Refused, "service %s %s", name, processes.endedMainThread.Detail).WithNext("%s", processes.endedMainThread.Fix)
 	}
 	all = slices.DeleteFunc(slices.Clone(all), func(o workload.Status) bool { // the running members carry such a member's volumes
 		return w.Project != nil && o.ProjectName() == w.Project.Name && o.State == workload.Exited
@@ -74,13 +74,13 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 // isEnding reports whether a process has exited, or is so far into exiting that it has left its namespaces. The init
 // process of a pid namespace stays in that state until all others in the namespace are gone.
 func isEnding(pid int) bool {
-	return proc.Namespace(pid, "mnt") == "" && !processes.LacksMainThread(pid)
+	return proc.Namespace(pid, "mnt") == "" && !processes.lacksMainThread(pid)
 }
 
 // inspect returns the inventory of a workload that has a tree. here lists this host's workloads.
 func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (workerapi.Inventory, error) {
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a move has a hold of its own
-		defer drivers.For(w.Spec).Inspector.HoldChecks(ctx, slog.New(slog.DiscardHandler), w.Spec, w.Cgroup)() // a check in the way is a finding
+		defer drivers.Driver(w.Spec).Inspector.HoldChecks(ctx, slog.New(slog.DiscardHandler), w.Spec, w.Cgroup)() // a check in the way is a finding
 	}
 	in, err := d.inspectWithVolumes(ctx, w, here, facts)
 	if err == nil {
@@ -95,7 +95,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
-	machine.CheckPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
+	machine.checkPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
 	inv := in.tree.Inventory()
 	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
 	inv.Findings = workerapi.Decide(inv.Findings, withProjectDecisions(w, here))
@@ -109,8 +109,8 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if err != nil {
 		return nil, err
 	}
-	if files.TakesRoot(inv) {
-		inv.Files = files.BeyondRoot(inv)
+	if files.takesRoot(inv) {
+		inv.Files = files.beyondRoot(inv)
 	}
 	var attached []workerapi.Finding
 	var carried []string
@@ -167,7 +167,7 @@ func (d Doctor) coldFindings(ctx context.Context, w workload.Status, here []work
 	if d.MayMoveCold != nil {
 		err = d.MayMoveCold(ctx, w)
 	}
-	if others := sets.Dependents(err, here); len(others) > 0 {
+	if others := sets.setDependents(err, here); len(others) > 0 {
 		for _, other := range others {
 			f.Refuse(workerapi.CheckCold, "move it together with "+other+", by --with; or "+errs.NextOf(err), "%s", err)
 			f.List[len(f.List)-1].With = other
@@ -181,12 +181,12 @@ func (d Doctor) coldFindings(ctx context.Context, w workload.Status, here []work
 }
 
 // Lacking lists the required capabilities that this process cannot pass to CRIU, each with the reason why it is needed.
-func Lacking() []string { return machine.Lacking() }
+func Lacking() []string { return machine.lackingCapabilities() }
 
 // Listening returns the listeners in the network namespace of a process, or in the host's for pid 0.
 func Listening(pid int) []workerapi.Listener { return network.Listening(pid) }
 
 // Wants returns the programs or the root that this host needs from a tree's source, or nil if it needs none.
-func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (*workerapi.Wanted, error) {
-	return files.Wants(ctx, inv, digests)
+func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.DigestCache) (*workerapi.Wanted, error) {
+	return files.wantedPrograms(ctx, inv, digests)
 }

@@ -27,9 +27,9 @@ func frozen(spec workload.Spec, t engine.Tree, held, injects bool) error {
 	}
 	f := &base.Findings{}
 	in.processes.CheckOrphans(f)
-	if p, found := processes.InLostSession(in.tree); found {
+	if p, found := processes.inLostSession(in.tree); found {
 		_ = p.Complete() // only for its pid in the message
-		f.Refuse(processes.LostSession.Check, processes.LostSession.Fix, "process %s %s", p.Owns(""), processes.LostSession.Detail)
+		f.Refuse(processes.lostSession.Check, processes.lostSession.Fix, "process %s %s", p.Owns(""), processes.lostSession.Detail)
 	}
 	in.ipc.CheckFrozen(f)
 	if held = held && in.locks.MayReachOtherHosts(); held || !injects {

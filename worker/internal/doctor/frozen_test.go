@@ -56,7 +56,7 @@ func TestADumpFailsIfItsTreeWouldNotComeBack(t *testing.T) {
 	}{
 		"an ordinary tree":                  {deeds: "child,lock,mapped,posix lock,semaphore", held: true},
 		"a process outside the service":     {deeds: "nothing", others: []int{os.Getpid()}, want: "would stay behind"},
-		"a lost session":                    {deeds: "orphan below a subreaper", want: processes.LostSession.Detail},
+		"a lost session":                    {deeds: "orphan below a subreaper", want: processes.lostSession.Detail},
 		"a shared lock in a move":           {deeds: "lock", shared: true, held: true, want: "other hosts see too"},
 		"a shared lock in a checkpoint":     {deeds: "lock", shared: true},
 		"a plain lock without injection":    {deeds: "posix lock,eventfd", withoutInject: true},

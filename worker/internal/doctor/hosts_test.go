@@ -46,7 +46,7 @@ func doByHand(ctx context.Context, args []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := Doctor{Workloads: h.Workloads, Digests: digest.New(), Facts: func(ctx context.Context) (f workerapi.HostFacts, err error) {
+	d := Doctor{Workloads: h.Workloads, Digests: digest.NewDigestCache(), Facts: func(ctx context.Context) (f workerapi.HostFacts, err error) {
 		f.Name, _ = os.Hostname()
 		f.MemoryFree, f.DiskFree = 1<<30, 1<<30
 		f.Engine, err = engine.Engine(criu.New(criu.Config{})).Probe(ctx)

@@ -27,23 +27,23 @@ import (
 // inspection is one inspection of a tree on its current host. Each topic collects its own facts.
 type inspection struct {
 	tree      *base.Tree
-	processes *processes.Source
-	anonymous *descriptors.Anonymous
-	devices   *descriptors.Devices
-	locks     *descriptors.Locks
-	ipc       *ipc.Source
-	files     *files.Source
-	sockets   *sockets.Source
+	processes *processes.processesSource
+	anonymous *descriptors.anonymousFiles
+	devices   *descriptors.openDevices
+	locks     *descriptors.fileLocks
+	ipc       *ipc.ipcSource
+	files     *files.filesSource
+	sockets   *sockets.socketsSource
 }
 
 func newInspection(spec workload.Spec) *inspection {
 	tree := base.NewTree(spec)
 	in := &inspection{
-		tree: tree, processes: processes.NewSource(tree), ipc: ipc.NewSource(tree),
-		anonymous: descriptors.NewAnonymous(tree), devices: descriptors.NewDevices(tree), locks: descriptors.NewLocks(tree),
+		tree: tree, processes: processes.newProcessesSource(tree), ipc: ipc.newIPCSource(tree),
+		anonymous: descriptors.newAnonymous(tree), devices: descriptors.newDevices(tree), locks: descriptors.newLocks(tree),
 	}
-	in.files = files.NewSource(tree, in.ipc.HasFile)
-	in.sockets = sockets.NewSource(tree, in.files)
+	in.files = files.newFilesSource(tree, in.ipc.HasFile)
+	in.sockets = sockets.newSocketsSource(tree, in.files)
 	return in
 }
 
@@ -54,32 +54,32 @@ func inspectTree(ctx context.Context, t engine.Tree, spec workload.Spec, epoch m
 	if err := in.survey(ctx, t, epoch, facts); err != nil {
 		return nil, err
 	}
-	in.tree.Inv.Options, in.tree.Findings.List = in.checkDump(machine.OwnCapabilities())
+	in.tree.Inv.Options, in.tree.Findings.List = in.checkDump(machine.ownCapabilities())
 	return in, nil
 }
 
 // inspectWithVolumes is inspectTree for a move: it also discovers directories that should move with the workload. If it
 // finds new ones, it inspects the tree again with them as volumes. here lists this host's workloads.
 func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
-	if report, err := drivers.For(w.Spec).Inspector.Examine(ctx, w); err != nil {
+	if report, err := drivers.Driver(w.Spec).Inspector.Examine(ctx, w); err != nil {
 		return nil, err
 	} else if report != nil {
 		return inspectContainer(ctx, w, report, facts)
 	}
 	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
 	in, err := inspectTree(ctx, t, w.Spec, w.Epoch, facts)
-	if err != nil || !volumes.Discovers(w.Spec) {
+	if err != nil || !volumes.discoversVolumes(w.Spec) {
 		return in, err
 	}
 	if err := d.noteRunningJobs(ctx, in.tree); err != nil {
 		return nil, err
 	}
-	var found discover.Result
+	var found discover.Discovery
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
 		changed, err := d.changedBy(ctx, w)
 		if err == nil {
-			found, err = volumes.FindForMove(ctx, in.tree, w, here, changed)
+			found, err = volumes.findForMove(ctx, in.tree, w, here, changed)
 		}
 		if err != nil {
 			return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
@@ -87,12 +87,12 @@ func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here 
 	}
 	if len(found.Taken) > 0 {
 		inJob := in.tree.InJob
-		if in, err = inspectTree(ctx, t, w.Spec.WithFound(slices.Concat(kept, discover.Paths(found.Taken))), w.Epoch, facts); err != nil {
+		if in, err = inspectTree(ctx, t, w.Spec.WithFound(slices.Concat(kept, discover.DiscoveredPaths(found.Taken))), w.Epoch, facts); err != nil {
 			return nil, err
 		}
 		in.tree.InJob = inJob
 	}
-	if err := volumes.RecordFound(ctx, in.tree, w, here, found); err != nil {
+	if err := volumes.recordFound(ctx, in.tree, w, here, found); err != nil {
 		return nil, err
 	}
 	return in, nil
@@ -103,7 +103,7 @@ func (in *inspection) survey(ctx context.Context, t engine.Tree, epoch migration
 	spec := in.tree.Spec
 	in.tree.Findings.Host = facts.Name
 	in.tree.Inv = workerapi.Inventory{
-		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.ReadCPU(), Format: protocol.Current,
+		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.readCPU(), Format: protocol.Current,
 	}
 	return errs.Wrap(in.gather(ctx, t), "look at service %s (pid %d)", spec.Name, t.Pid)
 }
@@ -122,7 +122,7 @@ func (in *inspection) gather(ctx context.Context, t engine.Tree) error {
 		return err
 	}
 	in.processes.FindOrphans(t)
-	network.RecordMAC(in.tree)
+	network.recordMAC(in.tree)
 	if err := in.sockets.Inspect(ctx); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (in *inspection) gather(ctx context.Context, t engine.Tree) error {
 	if err := in.ipc.InspectObjects(t.Pid); err != nil {
 		return err
 	}
-	if err := volumes.Weigh(ctx, in.tree); err != nil {
+	if err := volumes.weighVolumes(ctx, in.tree); err != nil {
 		return err
 	}
 	return in.files.Finish()
@@ -143,7 +143,7 @@ func (in *inspection) gather(ctx context.Context, t engine.Tree) error {
 
 // confirmBlockers refuses the states that CRIU cannot dump and that do not go away within a few seconds.
 func (in *inspection) confirmBlockers(ctx context.Context) error {
-	processes.SuspectSessions(in.tree)
-	processes.SuspectSharing(in.tree)
+	processes.suspectSessions(in.tree)
+	processes.suspectSharing(in.tree)
 	return in.tree.Suspects.Confirm(ctx, &in.tree.Findings)
 }

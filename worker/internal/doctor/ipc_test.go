@@ -35,7 +35,7 @@ func init() {
 			return errors.Join(err, errnoOrNil(errno))
 		},
 		"undo lock":  func() error { return lockInChild(0x1000) }, // SEM_UNDO
-		"as init":    func() error { return os.WriteFile("/proc/self/comm", []byte(ipc.InitName), 0) },
+		"as init":    func() error { return os.WriteFile("/proc/self/comm", []byte(ipc.initName), 0) },
 		"plain lock": func() error { return lockInChild(0) },
 	})
 }
@@ -90,7 +90,7 @@ func TestANotificationAndALockWithUndoAreNoGo(t *testing.T) {
 	t.Parallel()
 	tree, _ := victim(t, "notify,undo lock", withOwnIPC)
 	got := noGoDetails(inspect(t, tree, adopted()))
-	for _, h := range []*base.Blocker{ipc.AwaitsNotice, ipc.HoldsUndo} {
+	for _, h := range []*base.Blocker{ipc.awaitsNotice, ipc.holdsUndo} {
 		if !slices.ContainsFunc(got, func(detail string) bool { return strings.Contains(detail, h.Detail) }) {
 			t.Errorf("no finding that it %s, among %q", h.Detail, got)
 		}
@@ -105,7 +105,7 @@ func TestTheFindingOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
 	tree, _ := victim(t, "undo lock,as init", withOwnIPC)
 	all := inspect(t, tree, adopted()).Findings
 	i := slices.IndexFunc(all, func(f workerapi.Finding) bool { return f.Decision == "ipc:SEM_UNDO" })
-	if i < 0 || strings.Contains(all[i].Detail, ipc.InitName) {
+	if i < 0 || strings.Contains(all[i].Detail, ipc.initName) {
 		t.Errorf("%+v", all)
 	}
 }

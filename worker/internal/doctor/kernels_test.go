@@ -33,7 +33,7 @@ func TestATreeNeedsLinux63OnlyForWhatItHas(t *testing.T) {
 			t.Fatal(err)
 		}
 		in.tree.IsService, in.tree.Inv.DeniesWriteExec, in.tree.Inv.Engine.Kernel = true, true, "6.3" // its unit has the setting
-		if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || !slices.Equal(in.tree.Inv.Needs, want) {
+		if err := memory.findKernelFeatures(t.Context(), in.tree); err != nil || !slices.Equal(in.tree.Inv.Needs, want) {
 			t.Errorf("%s: it needs %v, %v", what, in.tree.Inv.Needs, err)
 		}
 	}

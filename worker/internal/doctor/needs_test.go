@@ -20,7 +20,7 @@ import (
 func TestATreeWithShadowStacksIsGo(t *testing.T) {
 	in := newInspection(adopted())
 	in.tree.Inv, in.processes.ShadowStacks = tree(), []base.Owner{{Pid: 7, Comm: "sh", What: ""}}
-	o, all := in.checkDump(machine.CapabilitySet(machine.NeededCapabilities()...))
+	o, all := in.checkDump(machine.capabilitySet(machine.neededCapabilities()...))
 	if f, ok := find(all, "memory", workerapi.Go); !ok || !o.ShadowStack || !strings.Contains(f.Detail, "process 7 (sh)") {
 		t.Errorf("options %+v, %+v", o, all)
 	}
@@ -29,7 +29,7 @@ func TestATreeWithShadowStacksIsGo(t *testing.T) {
 func TestSharedCodeThatCannotBeHelpedIsNoGo(t *testing.T) {
 	in := newInspection(adopted())
 	in.tree.Inv, in.processes.SharedCode = tree(), []base.Owner{{Pid: 7, Comm: "php", What: ""}}
-	_, all := in.checkDump(machine.CapabilitySet(machine.NeededCapabilities()...))
+	_, all := in.checkDump(machine.capabilitySet(machine.neededCapabilities()...))
 	if f, no := find(all, "processes", workerapi.NoGo); !no || !strings.Contains(f.Detail, "process 7 (php)") || !strings.Contains(f.Mend, "opcache.jit_buffer_size=0") {
 		t.Errorf("%+v", all)
 	}
@@ -70,7 +70,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 			in.tree.Procs[0].Pid = beforeItsFirstInstruction(t)
 		}
 		in.tree.Inv.Engine.Kernel = release
-		if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || slices.Contains(in.tree.Inv.Needs, workerapi.Droppable) != (kind != "") {
+		if err := memory.findKernelFeatures(t.Context(), in.tree); err != nil || slices.Contains(in.tree.Inv.Needs, workerapi.Droppable) != (kind != "") {
 			t.Errorf("with %q: %v, %v", kind, in.tree.Inv.Needs, err)
 		}
 		if _, _, e := unix.Syscall(unix.SYS_MUNMAP, at, 4096, 0); e != 0 {
@@ -78,9 +78,9 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 		}
 	}
 	in := newInspection(adopted())
-	in.tree.Procs = []base.Process{{Pid: os.Getpid(), RSS: memory.MostWalked + 1}}
+	in.tree.Procs = []base.Process{{Pid: os.Getpid(), RSS: memory.mostWalked + 1}}
 	in.tree.Inv.Engine.Kernel = "6.18"
-	if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || len(in.tree.Inv.Needs) != 2 {
+	if err := memory.findKernelFeatures(t.Context(), in.tree); err != nil || len(in.tree.Inv.Needs) != 2 {
 		t.Errorf("a tree that is too large to be looked through needs %v, %v", in.tree.Inv.Needs, err)
 	}
 }
@@ -98,7 +98,7 @@ func TestOnlyATracerThatStaysIsAHindrance(t *testing.T) {
 	for _, stays := range []bool{false, true} {
 		p := base.Process{Pid: beforeItsFirstInstruction(t), Tracer: unix.Gettid()}
 		in := newInspection(adopted())
-		processes.SuspectProcess(in.tree, &p)
+		processes.suspectProcess(in.tree, &p)
 		if !stays {
 			if err := unix.PtraceDetach(p.Pid); err != nil {
 				t.Fatal(err)

@@ -22,7 +22,7 @@ func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
 	} {
 		program := workerapi.File{Path: "/opt/app", Mode: 0o100755, Size: 9, Program: c.kind == workload.Run}
 		f := &base.Findings{}
-		dst := files.Target{DiskFree: c.free}
+		dst := files.filesTarget{DiskFree: c.free}
 		dst.CheckFiles(f, workerapi.Inventory{Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}})
 		if got, ok := find(f.List, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
 			t.Errorf("%+v: %+v", c, f.List)

@@ -14,15 +14,15 @@ import (
 // needs files that cannot be included. here lists this host's workloads.
 // changed is where the watch has seen the tree change files.
 func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status, changed []string) ([]string, error) {
-	if !volumes.Discovers(w.Spec) {
+	if !volumes.discoversVolumes(w.Spec) {
 		return w.Spec.Found(), nil
 	}
 	in, err := inspectTree(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Spec, w.Epoch, workerapi.HostFacts{})
 	if err != nil {
 		return nil, err
 	}
-	return volumes.FindToCopy(ctx, in.tree, w, here, changed)
+	return volumes.findVolumesToCopy(ctx, in.tree, w, here, changed)
 }
 
 // Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
-func Vacant(ctx context.Context, dir string) error { return volumes.Vacant(ctx, dir) }
+func Vacant(ctx context.Context, dir string) error { return volumes.checkVacant(ctx, dir) }

@@ -335,7 +335,7 @@ func doctorOf(facts workerapi.HostFacts, all ...workload.Status) Doctor {
 	return Doctor{
 		Workloads: func(context.Context) ([]workload.Status, error) { return all, nil },
 		Facts:     func(context.Context) (workerapi.HostFacts, error) { return facts, nil },
-		Digests:   digest.New(),
+		Digests:   digest.NewDigestCache(),
 	}
 }
 

@@ -132,7 +132,7 @@ func TestWhatATargetHasInAVolumesDirectoryIsCounted(t *testing.T) {
 	if err := os.Mkdir(many, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for i := range volumes.MaxCounted {
+	for i := range volumes.maxCounted {
 		if err := os.Symlink("x", filepath.Join(many, fmt.Sprint(i))); err != nil {
 			t.Fatal(err)
 		}

@@ -89,19 +89,19 @@ func isOpenSocket(link, path string) bool {
 func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
 	kind, _, _ := strings.Cut(path, ":")
 	switch {
-	case descriptors.SuspectPathOnly(in.tree, p, link, path, info):
-	case descriptors.SuspectKernelFile(in.tree, p, link, path):
+	case descriptors.suspectPathOnly(in.tree, p, link, path, info):
+	case descriptors.suspectKernelFile(in.tree, p, link, path):
 	case kind == "socket":
 		in.sockets.NoteSocket(p, fd, path)
 	case kind == "pipe":
 		in.sockets.NotePipe(p, fd, path, info)
-		descriptors.SuspectPackets(in.tree, p, info)
+		descriptors.suspectPackets(in.tree, p, info)
 	case path == "anon_inode:[pidfd]":
-		descriptors.SuspectPidfd(in.tree, p, fd, info)
+		descriptors.suspectPidfd(in.tree, p, fd, info)
 	case path == "anon_inode:inotify":
 		in.anonymous.NoteInotify(p, fd)
 	case kind == "anon_inode":
-		if n, _ := strconv.Atoi(fd); !injected.Is(p.Pid, n, path) { // the dump closes descriptors that drover itself put there
+		if n, _ := strconv.Atoi(fd); !injected.IsMarked(p.Pid, n, path) { // the dump closes descriptors that drover itself put there
 			in.anonymous.Note(p, path)
 		}
 	case strings.HasPrefix(path, "/") && path != "/dev/mqueue" && base.IsOn(link, mqueue.Magic):
@@ -124,9 +124,9 @@ func (in *inspection) opened(p *base.Process, link, path, info string) {
 	case unix.S_IFREG, unix.S_IFDIR, unix.S_IFIFO:
 		flags := base.FlagsIn(info)
 		if st.Mode&unix.S_IFMT == unix.S_IFIFO {
-			descriptors.SuspectPackets(in.tree, p, info)
+			descriptors.suspectPackets(in.tree, p, info)
 		}
-		memory.NoteSeals(in.tree, path, st.Mode)
+		memory.noteSeals(in.tree, path, st.Mode)
 		in.files.NoteDescriptor(p, link, path, st, flags)
 	}
 }
@@ -145,7 +145,7 @@ func (in *inspection) mappings(p *base.Process) error {
 			in.anonymous.Note(p, "dmabuf")
 		case strings.HasPrefix(path, "anon_inode:"):
 			in.anonymous.Note(p, path)
-		case sockets.IsMappedTCP(p.Pid, m):
+		case sockets.isMappedTCP(p.Pid, m):
 			in.sockets.SuspectMappedTCP(p)
 		case strings.HasPrefix(path, "/"):
 			link := proc.Path(p.Pid, "map_files/"+m.Span())
@@ -156,8 +156,8 @@ func (in *inspection) mappings(p *base.Process) error {
 			switch st.Mode & unix.S_IFMT {
 			case unix.S_IFREG:
 				in.locks.NoteMapping(p, path)
-				memory.NoteSeals(in.tree, path, st.Mode)
-				in.files.Note(p, link, path, st, files.Opening{Mapped: true, Writes: m.WritesFile()})
+				memory.noteSeals(in.tree, path, st.Mode)
+				in.files.Note(p, link, path, st, files.fileOpening{Mapped: true, Writes: m.WritesFile()})
 			case unix.S_IFCHR, unix.S_IFBLK:
 				in.files.SuspectCovered(p, link, path)
 				in.devices.Note(p, link, path, "", st)

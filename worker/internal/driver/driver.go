@@ -67,14 +67,14 @@ type Inspector interface {
 	// Files lists the directories that go with the workload. For a reserved record, it lists where they are received.
 	Files(h *resources.Host, r records.Record) files.List
 	// Tmpfs opens the tmpfs mounts of a tree with the trait OwnTmpfs. o are its dump's options.
-	Tmpfs(r records.Record, o engine.Options) ([]tmpfs.Opened, error)
+	Tmpfs(r records.Record, o engine.Options) ([]tmpfs.OpenedTmpfs, error)
 	// NetNS returns the path of the network namespace that has the tree's connections, or "" for the host's.
 	NetNS(h *resources.Host, r records.Record) string
 	// Environment returns the variables that the tree was started with, as far as they are known outside its memory.
 	Environment(r records.Record) ([]string, error)
 	// Log returns the reader of the log that a manager keeps of a tree without the trait OwnOutput. If there is none, it
 	// fails with errs.NotFound.
-	Log(r records.Record) (foreign.Reader, error)
+	Log(r records.Record) (foreign.ForeignLog, error)
 	// Examine asks the container manager what a target needs for the workload, and what prevents a move. It returns nil
 	// unless the workload is a container.
 	Examine(ctx context.Context, w workload.Status) (*container.Report, error)

@@ -45,7 +45,7 @@ func checkPids(h *resources.Host, r *records.Record) hooks.Restore {
 				h.DrillPidTaken.Store(true)
 				return errors.New("a pid of the service has just been taken")
 			}
-			r.Place.PidCounter = pidns.Counter(wanted)
+			r.Place.PidCounter = pidns.NamespaceCounter(wanted)
 			return fmt.Errorf("a pid of the service has just been taken: %w", hooks.ErrRestart)
 		},
 	}
@@ -53,7 +53,7 @@ func checkPids(h *resources.Host, r *records.Record) hooks.Restore {
 
 // pidNamespace returns the hook that makes the pid namespace, if r plans one, and corrects the tree's pid files.
 func pidNamespace(h *resources.Host, r *records.Record) hooks.Restore {
-	t := pidns.Tree{Hidden: h.Drill}
+	t := pidns.NamespacedTree{Hidden: h.Drill}
 	var ns *pidns.Namespace
 	return hooks.Restore{
 		Name: hooks.PidNamespace,
@@ -91,7 +91,7 @@ func pidNamespace(h *resources.Host, r *records.Record) hooks.Restore {
 // makePidNamespace starts the first process of a new pid namespace. It also returns the pid file of the tree's service.
 func makePidNamespace(ctx context.Context, h *resources.Host, r records.Record) (*pidns.Namespace, string, error) {
 	offer, err := r.Service.Offer(ctx)
-	p := pidns.Plan{
+	p := pidns.NamespacePlan{
 		Workload: r.Spec.Name, Binary: h.Binary, Cgroup: string(cgroup.For(h.Mount, keeper.Group)), Home: h.Store.Home(r.Spec.Name),
 		Counter: r.Place.PidCounter, Notifies: offer.Cgroup != "" && !h.Drill, Placeholder: r.Place.Placeholder,
 	}
@@ -102,6 +102,6 @@ func makePidNamespace(ctx context.Context, h *resources.Host, r records.Record) 
 	if err != nil {
 		return nil, "", err
 	}
-	ns, err := pidns.Start(p)
+	ns, err := pidns.StartNamespace(p)
 	return ns, offer.PidFile, err
 }

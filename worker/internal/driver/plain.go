@@ -54,15 +54,15 @@ func (PlainInspector) Files(_ *resources.Host, r records.Record) files.List {
 }
 
 // Tmpfs implements Inspector.
-func (PlainInspector) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened, error) {
-	return tmpfs.Own(r.Pid, r.Pids())
+func (PlainInspector) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.OpenedTmpfs, error) {
+	return tmpfs.OwnTmpfs(r.Pid, r.Pids())
 }
 
 // Environment implements Inspector.
 func (PlainInspector) Environment(records.Record) ([]string, error) { return nil, nil }
 
 // Log implements Inspector.
-func (PlainInspector) Log(r records.Record) (foreign.Reader, error) {
+func (PlainInspector) Log(r records.Record) (foreign.ForeignLog, error) {
 	if r.Service.IsUnit() {
 		return foreign.Journal(r.Service.Name), nil
 	}
@@ -218,8 +218,8 @@ func (PlainArrival) Sync(context.Context) error { return nil }
 // StagedTmpfs returns CRIU's external mounts for as many tmpfs mounts as a tree may have. A restore starts before the
 // target knows which of them the tree has.
 func (a PlainArrival) StagedTmpfs() (external []string) {
-	for n := range tmpfs.Most {
-		external = append(external, "mnt["+files.TmpfsKey(n)+"]:"+tmpfs.Path(a.Host.TmpfsDir(a.Record.Spec.Name), n))
+	for n := range tmpfs.MaxTmpfs {
+		external = append(external, "mnt["+files.TmpfsKey(n)+"]:"+tmpfs.TmpfsPath(a.Host.TmpfsDir(a.Record.Spec.Name), n))
 	}
 	return external
 }

@@ -25,7 +25,7 @@ const (
 	// Programs and Image are parts of a checkpoint or restore point that are no directories of the tree.
 	Programs = Root + 3
 	Image    = Root + 4
-	// Tmp and VarTmp are the directories of sandbox.Private.
+	// Tmp and VarTmp are the directories of sandbox.PrivateDirs.
 	Tmp    = Root + 5
 	VarTmp = Root + 6
 	// Local is the host's "/", as far as it has local files that go with the tree (package workloads/local).

@@ -19,7 +19,7 @@ type Receiver struct {
 	Workload string
 	List     List
 	// Staging finds where the tree's tmpfs mounts are staged. It is nil if the tree has none of its own.
-	Staging func(context.Context) (tmpfs.Place, error)
+	Staging func(context.Context) (tmpfs.TmpfsPlace, error)
 
 	// Local takes the directory of that number. It is nil unless the source has offered local files.
 	Local LocalArrival
@@ -81,7 +81,7 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 // stagedTmpfs is a tmpfs that is being received.
 type stagedTmpfs struct {
 	about
-	place  tmpfs.Place
+	place  tmpfs.TmpfsPlace
 	number int
 	dir    *os.File
 }
@@ -95,7 +95,7 @@ func (r *Receiver) openTmpfs(ctx context.Context, c mirror.Copy) (t stagedTmpfs,
 		return t, err
 	}
 	t.number = firstTmpfs - c.Number
-	t.dir, err = t.place.Open(t.number, t.Kind, c.New)
+	t.dir, err = t.place.Open(t.number, t.TmpfsKind, c.New)
 	return t, err
 }
 
@@ -105,7 +105,7 @@ func (r *Receiver) settle(all []stagedTmpfs) error {
 	for _, t := range all {
 		sum += tmpfs.UsedIn(t.dir)
 		if t.Last {
-			if err := t.place.Limit(t.number, t.Kind); err != nil {
+			if err := t.place.Limit(t.number, t.TmpfsKind); err != nil {
 				return err
 			}
 		}
@@ -123,7 +123,7 @@ func (r *Receiver) FillTmpfs(ctx context.Context, list []Tmpfs, key *atrest.Key,
 		if err != nil {
 			return err
 		}
-		says, err := json.Marshal(about{t.Kind, true})
+		says, err := json.Marshal(about{t.TmpfsKind, true})
 		all = append(all, mirror.Volume{Number: firstTmpfs - t.Number, Dir: dir, Skip: Nothing, About: string(says), Key: key})
 		if err != nil {
 			return err

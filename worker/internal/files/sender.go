@@ -40,7 +40,7 @@ func (s *Sender) mounts() *inMemory {
 
 // Meet makes later passes send these tmpfs mounts too, and takes ownership of their directories. It reports whether they
 // differ from those of the last call.
-func (s *Sender) Meet(here []tmpfs.Opened) (changed bool) {
+func (s *Sender) Meet(here []tmpfs.OpenedTmpfs) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tmpfs == nil {

@@ -15,7 +15,7 @@ func TmpfsKey(n int) string { return "drover-tmpfs-" + strconv.Itoa(n) }
 
 // about describes a tmpfs to the target.
 type about struct {
-	tmpfs.Kind
+	tmpfs.TmpfsKind
 	Last bool `json:"last,omitempty"` // this is the final pass
 }
 
@@ -27,28 +27,28 @@ type inMemory struct {
 
 // carriedTmpfs is a tmpfs mount whose files move with the tree. Its index in the list is its number.
 type carriedTmpfs struct {
-	tmpfs.Mount
+	tmpfs.TmpfsMount
 	dir     *os.File // nil once it is unmounted
 	watched bool
 }
 
 // meet updates the list to the current mounts, takes ownership of their directories, and reports whether it changed.
-func (m *inMemory) meet(here []tmpfs.Opened) (changed bool) {
+func (m *inMemory) meet(here []tmpfs.OpenedTmpfs) (changed bool) {
 	for i := range m.all {
 		c := &m.all[i]
-		if c.dir != nil && !slices.ContainsFunc(here, func(o tmpfs.Opened) bool { return o.Mount == c.Mount }) {
+		if c.dir != nil && !slices.ContainsFunc(here, func(o tmpfs.OpenedTmpfs) bool { return o.TmpfsMount == c.TmpfsMount }) {
 			c.dir.Close()
 			c.dir, changed = nil, true
 		}
 	}
 	for _, now := range here {
-		known := slices.ContainsFunc(m.all, func(c carriedTmpfs) bool { return c.dir != nil && c.Mount == now.Mount })
-		if known || len(m.all) == tmpfs.Most {
+		known := slices.ContainsFunc(m.all, func(c carriedTmpfs) bool { return c.dir != nil && c.TmpfsMount == now.TmpfsMount })
+		if known || len(m.all) == tmpfs.MaxTmpfs {
 			now.Dir.Close()
 			continue
 		}
 		watched := m.watch != nil && m.watch.Over(now.Dir) == nil
-		m.all, changed = append(m.all, carriedTmpfs{now.Mount, now.Dir, watched}), true
+		m.all, changed = append(m.all, carriedTmpfs{now.TmpfsMount, now.Dir, watched}), true
 	}
 	return changed
 }
@@ -75,7 +75,7 @@ func (m *inMemory) close() {
 // Tmpfs describes a tmpfs whose files are sent. A restore point's manifest lists them.
 type Tmpfs struct {
 	Number int `json:"number"`
-	tmpfs.Kind
+	tmpfs.TmpfsKind
 	Inside string `json:"-"`
 }
 
@@ -86,7 +86,7 @@ func (m *inMemory) list() (all []Tmpfs) {
 	}
 	for n, c := range m.all {
 		if c.dir != nil {
-			all = append(all, Tmpfs{n, c.Kind, c.Inside})
+			all = append(all, Tmpfs{n, c.TmpfsKind, c.Inside})
 		}
 	}
 	return all
@@ -105,7 +105,7 @@ func (m *inMemory) volumes(last bool) (all []mirror.Volume, err error) {
 		if err != nil {
 			return all, err
 		}
-		says, err := json.Marshal(about{c.Kind, last})
+		says, err := json.Marshal(about{c.TmpfsKind, last})
 		all = append(all, mirror.Volume{
 			Number: firstTmpfs - n, Dir: dir, Skip: Nothing, About: string(says), Watched: c.watched,
 		})

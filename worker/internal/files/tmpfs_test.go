@@ -13,30 +13,30 @@ import (
 
 // TestADumpLeavesOutWhatIsMountedNow: a tree may mount and unmount while it is copied.
 func TestADumpLeavesOutWhatIsMountedNow(t *testing.T) {
-	mount := func(inside string, id int32) tmpfs.Opened {
+	mount := func(inside string, id int32) tmpfs.OpenedTmpfs {
 		dir, err := os.Open(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return tmpfs.Opened{Mount: tmpfs.Mount{Inside: inside, FSID: unix.Fsid{Val: [2]int32{id}}}, Dir: dir}
+		return tmpfs.OpenedTmpfs{TmpfsMount: tmpfs.TmpfsMount{Inside: inside, FSID: unix.Fsid{Val: [2]int32{id}}}, Dir: dir}
 	}
 	m := NewSender(slog.Default())
 	defer m.Close()
 	const dev, tmp = "mnt[/dev]:drover-tmpfs-0", "mnt[/tmp]:drover-tmpfs-3"
-	many := []tmpfs.Opened{mount("/dev", 1), mount("/tmp", 4)}
-	for i := range int32(tmpfs.Most) {
+	many := []tmpfs.OpenedTmpfs{mount("/dev", 1), mount("/tmp", 4)}
+	for i := range int32(tmpfs.MaxTmpfs) {
 		many = append(many, mount("/many", 10+i))
 	}
 	for _, step := range []struct {
 		what    string
-		here    []tmpfs.Opened
+		here    []tmpfs.OpenedTmpfs
 		changed bool
 		want    []string
 	}{
-		{"first", []tmpfs.Opened{mount("/dev", 1), mount("/shm", 2)}, true, []string{dev, "mnt[/shm]:drover-tmpfs-1"}},
-		{"nothing", []tmpfs.Opened{mount("/shm", 2), mount("/dev", 1)}, false, []string{dev, "mnt[/shm]:drover-tmpfs-1"}},
-		{"another", []tmpfs.Opened{mount("/dev", 1), mount("/shm", 3)}, true, []string{dev, "mnt[/shm]:drover-tmpfs-2"}},
-		{"one gone, one new", []tmpfs.Opened{mount("/dev", 1), mount("/tmp", 4)}, true, []string{dev, tmp}},
+		{"first", []tmpfs.OpenedTmpfs{mount("/dev", 1), mount("/shm", 2)}, true, []string{dev, "mnt[/shm]:drover-tmpfs-1"}},
+		{"nothing", []tmpfs.OpenedTmpfs{mount("/shm", 2), mount("/dev", 1)}, false, []string{dev, "mnt[/shm]:drover-tmpfs-1"}},
+		{"another", []tmpfs.OpenedTmpfs{mount("/dev", 1), mount("/shm", 3)}, true, []string{dev, "mnt[/shm]:drover-tmpfs-2"}},
+		{"one gone, one new", []tmpfs.OpenedTmpfs{mount("/dev", 1), mount("/tmp", 4)}, true, []string{dev, tmp}},
 		{"too many", many, true, []string{
 			dev, tmp, "mnt[/many]:drover-tmpfs-4", "mnt[/many]:drover-tmpfs-5", "mnt[/many]:drover-tmpfs-6",
 			"mnt[/many]:drover-tmpfs-7",

@@ -44,7 +44,7 @@ func (j Job) isDue(after, until time.Time) bool {
 	if !has {
 		fields = j.Schedule
 	}
-	schedule, err := cron.Parse(fields)
+	schedule, err := cron.ParseCron(fields)
 	if err != nil {
 		return false
 	}

@@ -40,7 +40,7 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 }
 
 func cronCandidates() (all []Candidate) {
-	shipped := sync.OnceValue(configuration.Host{}.Shipped)
+	shipped := sync.OnceValue(configuration.ConfigHost{}.Shipped)
 	for _, l := range cronEntries() {
 		c := Candidate{Job: l.job, GatedBy: l.gatedBy, text: l.job.Script}
 		c.Program = l.job.asProgram(homeOf(l.job.User))

@@ -58,7 +58,7 @@ func (k *keeper) freeze(cl *call, r request) (any, error) {
 	defer over()
 	var resumer *resume.Resumer
 	if inject.Supported {
-		resumer = resume.New(StartInjector, k.log)
+		resumer = resume.NewResumer(StartInjector, k.log)
 	}
 	h := &frozenTree{tree: b.Tree, calls: resumer.Watching()}
 	h.calls.Begin()

@@ -438,7 +438,7 @@ func TestUsersAreNumbers(t *testing.T) {
 		uid, gid int
 		ok       bool
 	}{{"", 0, 0, true}, {"33", 33, 33, true}, {"33:44", 33, 44, true}, {"www-data", 0, 0, false}, {"33:", 0, 0, false}, {"-1", 0, 0, false}, {"1:2:3", 0, 0, false}} {
-		uid, gid, err := IDs(c.user)
+		uid, gid, err := NumericIDs(c.user)
 		if (err == nil) != c.ok || uid != c.uid && c.ok || gid != c.gid && c.ok {
 			t.Errorf("%q: got %d:%d, %v", c.user, uid, gid, err)
 		}

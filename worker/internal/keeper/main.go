@@ -37,7 +37,7 @@ func Main(args []string) int {
 	case len(args) == 1 && args[0] == "inject":
 		return runInjector()
 	case len(args) == 4 && args[0] == "init":
-		return pidns.Main(args[2], args[3] == "true")
+		return pidns.InitMain(args[2], args[3] == "true")
 	case len(args) == 1 && args[0] == "exec":
 		return execs.Reap()
 	case len(args) == 1 && args[0] == "enter":
@@ -122,10 +122,10 @@ func (k *keeper) answerNames() (end func()) {
 		k.log.Error("the tree cannot ask name servers on this host's loopback", "error", err)
 		return func() {}
 	}
-	var cluster *names.Cluster
+	var cluster *names.clusterNames
 	if k.config.Cluster != "" {
-		cluster = &names.Cluster{File: k.config.Cluster}
-		if err := network.InterceptNames(k.config.Names, names.Remote(resolvConf)); err != nil {
+		cluster = &names.clusterNames{File: k.config.Cluster}
+		if err := network.InterceptNames(k.config.Names, names.remoteResolver(resolvConf)); err != nil {
 			k.log.Error("the tree cannot look up other workloads", "error", err)
 		}
 	}

@@ -36,8 +36,8 @@ type plan struct {
 	NetNS bool   `json:"net_ns"`
 }
 
-// IDs parses Spec.User, "uid[:gid]". The gid defaults to the uid.
-func IDs(user string) (uid, gid int, err error) {
+// NumericIDs parses Spec.User, "uid[:gid]". The gid defaults to the uid.
+func NumericIDs(user string) (uid, gid int, err error) {
 	if user == "" {
 		return 0, 0, nil
 	}

@@ -173,7 +173,7 @@ var packets = sync.Pool{New: func() any { return new([maxPacket]byte) }}
 func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	room := packets.Get().(*[maxPacket]byte)
 	defer packets.Put(room)
-	p, err := fdpass.Receive(c, room[:], maxFiles)
+	p, err := fdpass.ReceiveFDs(c, room[:], maxFiles)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func becomeCommand() error {
 	}
 	defer file.Close() // not earlier: it reserves the number pid1.LogFD
 	unix.CloseOnExec(statusFD)
-	uid, gid, err := IDs(p.Spec.User)
+	uid, gid, err := NumericIDs(p.Spec.User)
 	if err != nil {
 		return err
 	}

@@ -18,16 +18,16 @@ func buildMounts(p plan) error {
 		return fmt.Errorf("make the mounts private: %w", err)
 	}
 	// Open the host's directories while they are still visible.
-	mounts := append([]Mount{{Host: p.Output, Inside: OutputInside}}, p.Volumes...)
-	handles := make([]int, len(mounts))
-	for i, m := range mounts {
+	mounted := append([]Mount{{Host: p.Output, Inside: OutputInside}}, p.Volumes...)
+	handles := make([]int, len(mounted))
+	for i, m := range mounted {
 		fd, err := unix.OpenTree(unix.AT_FDCWD, m.Host, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 		if err != nil {
 			return errs.New(errs.NotFound, "volume directory %s cannot be mounted: %w", m.Host, err).WithNext("it must exist on this host")
 		}
 		handles[i] = fd
 	}
-	host, err := hostmounts.Hold(p.Mounts)
+	host, err := hostmounts.HoldHostMounts(p.Mounts)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func buildMounts(p plan) error {
 	if err := mountSystem(); err != nil {
 		return err
 	}
-	for i, m := range mounts {
+	for i, m := range mounted {
 		if err := makeMountPoint(m.Inside, handles[i]); err != nil {
 			return fmt.Errorf("make the mount point of volume %s: %w", m.Inside, err)
 		}
@@ -52,7 +52,7 @@ func buildMounts(p plan) error {
 			return fmt.Errorf("mount volume %s at %s: %w", m.Host, m.Inside, err)
 		}
 	}
-	for i, m := range mounts { // last, because a volume may hold the mount point of another
+	for i, m := range mounted { // last, because a volume may hold the mount point of another
 		if m.ReadOnly {
 			if err := unix.MountSetattr(handles[i], "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
 				return fmt.Errorf("make volume %s read-only: %w", m.Inside, err)

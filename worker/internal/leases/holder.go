@@ -58,7 +58,7 @@ type Config struct {
 	// StartGuard starts a process that outlives this one and calls Guard. watchdog may be nil.
 	StartGuard func(dir string, lock, watchdog *os.File) error
 	Log        *slog.Logger
-	Drift      *drift.Board // may be nil
+	Drift      *drift.DriftBoard // may be nil
 }
 
 // Holder holds the leases of one host. It has one request to the coordinators under way at a time, so their answers take

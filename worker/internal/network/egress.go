@@ -77,7 +77,7 @@ func attachMute(index int, prog *ebpf.Program) (io.Closer, error) {
 		err = table.Put(uint32(0), prog)
 	}
 	if err == nil {
-		err = clsact.Attach(index, id, forMute, jump)
+		err = clsact.AttachClsact(index, id, forMute, jump)
 	}
 	if err != nil {
 		return nil, errors.Join(err, table.Close())
@@ -92,18 +92,20 @@ type muteFilter struct {
 	table *ebpf.Map
 }
 
-func (m muteFilter) Close() error { return errors.Join(clsact.Detach(m.link, m.id), m.table.Close()) }
+func (m muteFilter) Close() error {
+	return errors.Join(clsact.detachClsact(m.link, m.id), m.table.Close())
+}
 
 // RemoveEndedMutes removes the clsact filters that Mute has left in processes that were killed. They drop nothing.
 func RemoveEndedMutes() error {
 	if hasTCX() {
 		return nil
 	}
-	found, err := clsact.Find(forMute)
+	found, err := clsact.FindClsact(forMute)
 	for index, ids := range found {
 		for _, id := range ids {
 			if !programExists(id) {
-				err = errors.Join(err, clsact.Detach(index, id))
+				err = errors.Join(err, clsact.detachClsact(index, id))
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	const override = 0x20
 	allNodes := netip.MustParseAddr("ff02::1")
 	icmp := slices.Concat([]byte{136, 0, 0, 0, override, 0, 0, 0}, addr.AsSlice(), []byte{2, 1}, mac)
-	binary.BigEndian.PutUint16(icmp[2:], checksum.Of(addr, allNodes, 58, icmp))
+	binary.BigEndian.PutUint16(icmp[2:], checksum.Checksum(addr, allNodes, 58, icmp))
 	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, addr.AsSlice(), allNodes.AsSlice())
 	return slices.Concat([]byte{0x33, 0x33, 0, 0, 0, 1}, mac, []byte{0x86, 0xdd}, ip, icmp)
 }
@@ -55,7 +55,7 @@ func question(mac net.HardwareAddr, from, about netip.Addr) []byte {
 	if !from.IsUnspecified() {
 		icmp = slices.Concat(icmp, []byte{1, 1}, mac) // the source's link-layer address
 	}
-	binary.BigEndian.PutUint16(icmp[2:], checksum.Of(from, group, 58, icmp))
+	binary.BigEndian.PutUint16(icmp[2:], checksum.Checksum(from, group, 58, icmp))
 	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, from.AsSlice(), group.AsSlice())
 	return slices.Concat([]byte{0x33, 0x33, 0xff, a[13], a[14], a[15]}, mac, []byte{0x86, 0xdd}, ip, icmp)
 }

@@ -132,6 +132,6 @@ func handshake(c image.Connection) []byte {
 	b = binary.BigEndian.AppendUint32(b, rand.Uint32())
 	b = binary.BigEndian.AppendUint32(b, rand.Uint32())
 	b = append(b, words<<4, flags, 0xff, 0xff, 0, 0, 0, 0)
-	binary.BigEndian.PutUint16(b[16:], checksum.Of(c.Local.Addr(), c.Peer.Addr(), unix.IPPROTO_TCP, b))
+	binary.BigEndian.PutUint16(b[16:], checksum.Checksum(c.Local.Addr(), c.Peer.Addr(), unix.IPPROTO_TCP, b))
 	return b
 }

@@ -95,7 +95,7 @@ func (f *TimedFence) Remove() error {
 		if err == nil {
 			err = h.at(func(target int) error {
 				if h.isFilter {
-					return clsact.Detach(target, *h.id)
+					return clsact.detachClsact(target, *h.id)
 				}
 				return link.RawDetachProgram(link.RawDetachProgramOptions{Target: target, Program: prog, Attach: h.point})
 			})
@@ -182,7 +182,7 @@ func (h timedHook) attach(deadline *ebpf.Map, save func() error) error {
 	}
 	return h.at(func(target int) error {
 		if h.isFilter {
-			return clsact.Attach(target, *h.id, forLease, prog)
+			return clsact.AttachClsact(target, *h.id, forLease, prog)
 		}
 		opts := link.RawAttachProgramOptions{Target: target, Program: prog, Attach: h.point, Flags: h.flags}
 		if h.flags == unix.BPF_F_BEFORE { // the library takes that only as an anchor

@@ -13,7 +13,7 @@ func Make(dir string, s workload.Spec) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return errs.New(errs.Failed, "make the output directory of service %s: %w", s.Name, err)
 	}
-	uid, gid, err := keeper.IDs(s.User)
+	uid, gid, err := keeper.NumericIDs(s.User)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (t *Target) HostNeeds(ctx context.Context) (n workerapi.HostNeeds, err erro
 	if n.Sum, err = t.sum(ctx); err != nil { // first, so that a change meanwhile is followed too
 		return n, err
 	}
-	d := dpkg.Read("")
+	d := dpkg.ReadDatabase("")
 	n.Packages, n.AptFiles = packages.List(d), readAptFiles("")
 	here, err := t.Workloads(ctx)
 	if err != nil {
@@ -57,7 +57,7 @@ func releaseOf(root string) string {
 // sumCache has the last result of Target.sum, which the leader asks for every few seconds.
 type sumCache struct {
 	mu       sync.Mutex
-	packages dpkg.Stamp
+	packages dpkg.DatabaseStamp
 	accounts accounts.Stamp
 	value    string
 }
@@ -75,7 +75,7 @@ func (t *Target) sum(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	list := slices.DeleteFunc(packages.List(dpkg.Read("")), func(p workerapi.HostPackage) bool { return packages.IsIdentity(p.Name) })
+	list := slices.DeleteFunc(packages.List(dpkg.ReadDatabase("")), func(p workerapi.HostPackage) bool { return packages.IsIdentity(p.Name) })
 	sum := sha256.Sum256(fmt.Append(nil, list, users, groups))
 	c.packages, c.accounts, c.value = packagesNow, accountsNow, hex.EncodeToString(sum[:12])
 	return c.value, nil

@@ -50,7 +50,7 @@ func Find(ctx context.Context, inv workerapi.Inventory, here accounts.Table, vol
 	spec := inv.Spec
 	f := finder{
 		Needs:    workerapi.Needs{Workload: spec.Name, Host: inv.Host, Unit: supervisor.Systemd(cmp.Or(inv.Unit, spec.Find.Unit)).Name},
-		database: dpkg.Read(""), data: slices.Concat(volumes, inv.FoundDirs()), packages: map[string]string{},
+		database: dpkg.ReadDatabase(""), data: slices.Concat(volumes, inv.FoundDirs()), packages: map[string]string{},
 	}
 	f.owners = f.database.Files()
 	if manager, _ := spec.Container(); manager != "" {

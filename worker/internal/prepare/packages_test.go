@@ -17,7 +17,7 @@ func databaseOf(t *testing.T, script string) dpkg.Database {
 	sh(t, root, `mkdir -p var/lib/dpkg/updates; cd var/lib/dpkg
 		stanza() { printf 'Package: %s\nStatus: %s\nVersion: %s\nDepends: %s\n\n' "$@"; }; ok='install ok installed'
 		`+script)
-	return dpkg.Read(root)
+	return dpkg.ReadDatabase(root)
 }
 
 func TestAptChoosesWhatPackagesDependOn(t *testing.T) {

@@ -141,7 +141,7 @@ func (t *Target) compare(ctx context.Context, j *job) (*plan, error) {
 	if hasApt() {
 		p.addAptFiles(j.sources)
 	}
-	p.addPackages(dpkg.Read(""), hasApt(), j.sources, j.history)
+	p.addPackages(dpkg.ReadDatabase(""), hasApt(), j.sources, j.history)
 	for _, n := range needs {
 		for _, line := range n.Locales {
 			if !hasLocale(ctx, line) {

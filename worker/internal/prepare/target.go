@@ -186,7 +186,7 @@ func (t *Target) installPackages(ctx context.Context, j *job, wishes []wish) err
 	if len(wishes) == 0 {
 		return nil
 	}
-	before, h := dpkg.Read(""), j.history
+	before, h := dpkg.ReadDatabase(""), j.history
 	var ownHolds []string
 	for _, w := range wishes {
 		delete(h.Unavailable, w.Name)
@@ -218,7 +218,7 @@ func (t *Target) installPackages(ctx context.Context, j *job, wishes []wish) err
 	}
 	t.Log.Warn("installing packages for the workloads of other hosts", "packages", arguments)
 	err = j.apt.install(ctx, arguments)
-	for name := range dpkg.Read("").Packages { // also the dependencies, whose timers count
+	for name := range dpkg.ReadDatabase("").Packages { // also the dependencies, whose timers count
 		if _, had := before.Packages[name]; !had {
 			h.Installed = append(h.Installed, name)
 		}

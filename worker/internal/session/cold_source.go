@@ -85,7 +85,7 @@ func (c *coldSource) copyFiles(ctx context.Context) error {
 		p := c.src.progress()
 		switch {
 		case ready:
-		case !cutover.ColdIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
+		case !cutover.coldIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
 			continue
 		case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
 			return errs.New(errs.Refused, "a cold move of %s would take it down for %s, more than the %s allowed",
@@ -127,7 +127,7 @@ func (c *coldSource) ending(downtime time.Duration) string {
 // round sends what has changed in the files, while the program runs, and predicts the downtime.
 func (c *coldSource) round(ctx context.Context) error {
 	n, begun, priority := c.src.progress().Round+1, time.Now(), c.src.priority.ordinary()
-	if n > cutover.ColdRounds {
+	if n > cutover.coldRounds {
 		priority = pace.Closing
 	}
 	if err := c.src.priority.set(priority); err != nil {
@@ -146,7 +146,7 @@ func (c *coldSource) round(ctx context.Context) error {
 		return errs.Wrap(err, "round %d of %s", n, c.src.req.Spec.Name)
 	}
 	round, now := workerapi.Round{N: n, WireBytes: cost.WireBytes, Took: time.Since(begun)}, c.src.out.Progress()
-	expected := cutover.PredictCold(max(0, round.Took-files.Paced-files.Listening), c.src.req.Past)
+	expected := cutover.predictCold(max(0, round.Took-files.Paced-files.Listening), c.src.req.Past)
 	c.src.floor.Store(int64(expected.Own + expected.Link))
 	c.src.publishProgress(func(p *workerapi.Progress) {
 		p.Rounds = append(append([]workerapi.Round(nil), p.Rounds[max(0, len(p.Rounds)+1-keptRounds):]...), round)

@@ -37,7 +37,7 @@ func (*coldTarget) incompleteLocked() *workerapi.Filling { return nil }
 
 // work receives the files and writes them to the disk.
 func (c *coldTarget) work(ctx context.Context) error {
-	in := &incoming{ctx: ctx, reservation: c.t.reservation, migration: c.t.req.Migration, epoch: c.t.req.Epoch, shared: sharedmem.New(0), begun: make(chan struct{})}
+	in := &incoming{ctx: ctx, reservation: c.t.reservation, migration: c.t.req.Migration, epoch: c.t.req.Epoch, shared: sharedmem.NewSharedMemory(0), begun: make(chan struct{})}
 	defer in.shared.Close()
 	var last atomic.Bool
 	in.take = func(s pace.Priority) { last.Store(s == pace.Hurrying); c.t.setPriority(s) }

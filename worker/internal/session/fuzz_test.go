@@ -45,7 +45,7 @@ func FuzzFile(f *testing.F) {
 		if err := os.WriteFile(mine, []byte("mine"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		in := &incoming{ctx: t.Context(), reservation: place{images: images}, shared: sharedmem.New(0), begun: make(chan struct{})}
+		in := &incoming{ctx: t.Context(), reservation: place{images: images}, shared: sharedmem.NewSharedMemory(0), begun: make(chan struct{})}
 		defer in.shared.Close()
 		if w, err := in.File(kind, meta); err == nil {
 			_, _ = w.Write(data)

@@ -33,7 +33,7 @@ type incoming struct {
 	room        transfer.Room
 	lean        *leanReservation
 	fill        *fillIndex // indexes pages for the filler; nil puts all into images
-	shared      *sharedmem.Memory
+	shared      *sharedmem.SharedMemory
 	begun       chan struct{}       // closed after shared.Begin
 	spaces      uint32              // opened so far
 	take        func(pace.Priority) // sets the target's priority
@@ -61,7 +61,7 @@ func (in *incoming) Limits() transfer.Limits {
 }
 
 // beginShared sets up shared memory. Only the first call has an effect.
-func (in *incoming) beginShared(pieces []sharedmem.Piece) error {
+func (in *incoming) beginShared(pieces []sharedmem.SharedPiece) error {
 	select {
 	case <-in.begun:
 		return nil
@@ -159,7 +159,7 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	case kindNewState:
 		return discard{}, nil
 	case kindShared:
-		var pieces []sharedmem.Piece
+		var pieces []sharedmem.SharedPiece
 		if err := json.Unmarshal(meta, &pieces); err != nil {
 			return nil, errs.New(errs.Invalid, "parse the source's list of shared memory: %w", err)
 		}

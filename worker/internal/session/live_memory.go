@@ -39,12 +39,12 @@ func (m *memorySender) lazy() bool {
 // that the target uses a filler, as most do.
 func (m *memorySender) costs() cutover.Costs {
 	_, exact := track.AsExact(m.tracker)
-	c := cutover.Watched
+	c := cutover.watched
 	switch {
 	case !m.lazy():
-		c = cutover.Imaged
+		c = cutover.imaged
 	case !exact:
-		c = cutover.Compared
+		c = cutover.compared
 	}
 	c.Past = m.s.req.Past
 	return c

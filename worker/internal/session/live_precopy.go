@@ -29,10 +29,10 @@ type precopy struct {
 	forecaster forecaster
 	grant      grant
 
-	rounds       []cutover.Round   // the latest finished rounds
-	caughtUp     []workerapi.Round // the rounds of catchUp, which are published after the freeze
-	lastBegan    time.Time         // when the last round began
-	lastThrottle int               // the throttle when the last round began, in percent
+	rounds       []cutover.RoundCost // the latest finished rounds
+	caughtUp     []workerapi.Round   // the rounds of catchUp, which are published after the freeze
+	lastBegan    time.Time           // when the last round began
+	lastThrottle int                 // the throttle when the last round began, in percent
 }
 
 // run makes rounds, reports when the tree is ready to freeze, and continues until CutOver permits the
@@ -49,7 +49,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 	defer c.awaitGrant(ctx, mayFreeze)()
 	c.files.ask(ctx)
 	ready, recordsDue := false, c.s.req.Spec.IsContainer()
-	for state := (cutover.State{}); ; {
+	for state := (cutover.RoundsState{}); ; {
 		priority := c.priority.ordinary()
 		if !ready && state.Closes(c.limits, c.rounds) || c.grant.isGiven() {
 			priority = pace.Closing
@@ -68,16 +68,16 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		expected := c.predict()
 		c.s.floor.Store(int64(expected.Floor))
 		next, do := state.Next(c.limits.InSet(c.s.floorOfOthers()), c.rounds, expected)
-		if do == cutover.GiveUp {
+		if do == cutover.giveUp {
 			return c.tooLong(next, expected)
 		}
-		if do == cutover.Freeze && !ready && c.files.handOverIsDue() { // one more round catches up
+		if do == cutover.freeze && !ready && c.files.handOverIsDue() { // one more round catches up
 			if err := c.files.handOver(ctx, func() { _ = c.throttle.set(0) }); err != nil { // a throttle that stays only slows the job
 				return err
 			}
 			continue
 		}
-		if do == cutover.Freeze && member.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
+		if do == cutover.freeze && member.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
 			if err := c.files.sendRecords(ctx); err != nil {
 				return err
 			}
@@ -88,20 +88,20 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 			return err
 		}
 		c.publishWait(do, next)
-		if state = next; do == cutover.Freeze && !ready && !recordsDue {
+		if state = next; do == cutover.freeze && !ready && !recordsDue {
 			ready = true
 			note := c.overBudget(state, expected)
 			c.s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
 		}
-		if do == cutover.Freeze && c.restForSet(ctx, member) {
+		if do == cutover.freeze && c.restForSet(ctx, member) {
 			continue
 		}
 		granted, wait := mayFreeze, state.Rest(c.limits, c.rounds[len(c.rounds)-1])
-		if !ready || c.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
+		if !ready || c.limits.Strict && do != cutover.freeze { // not ready yet, or no longer quiet
 			granted = nil
 		}
-		if ready || do == cutover.Freeze {
-			wait = max(wait, cutover.MinRest)
+		if ready || do == cutover.freeze {
+			wait = max(wait, cutover.minRest)
 		}
 		select {
 		case <-granted:
@@ -116,7 +116,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 // restForSet lets a tree that writes little rest while other members of its set still copy, and reports whether it has
 // rested. The rest ends as soon as they are done, so that the next round overlaps with the grant of the freeze.
 func (c *precopy) restForSet(ctx context.Context, member *barrier.Member) bool {
-	rest := cutover.SetRest(c.rounds[len(c.rounds)-1])
+	rest := cutover.setRest(c.rounds[len(c.rounds)-1])
 	if rest == 0 || member.Reach(allCopied) {
 		return false
 	}
@@ -127,7 +127,7 @@ func (c *precopy) restForSet(ctx context.Context, member *barrier.Member) bool {
 
 // predict estimates the pause that a freeze would cause now.
 func (c *precopy) predict() cutover.Prediction {
-	return cutover.Predict(c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+	return cutover.predict(c.rounds, c.s.progress().PagesTotal, c.memory.costs())
 }
 
 // dryRounds is how many rounds a dry run makes: the second is the first to show what the tree writes.
@@ -145,15 +145,15 @@ func (c *precopy) dryRun(ctx context.Context) error {
 			return err
 		}
 	}
-	f := cutover.Forecast(c.limits, c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+	f := cutover.forecast(c.limits, c.rounds, c.s.progress().PagesTotal, c.memory.costs())
 	c.s.publish("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
 	return nil
 }
 
 // publishWait publishes when the source starts or stops waiting for a quiet moment. The times first reported are kept.
-func (c *precopy) publishWait(do cutover.Choice, state cutover.State) {
+func (c *precopy) publishWait(do cutover.Choice, state cutover.RoundsState) {
 	var why reason.Reason
-	if do == cutover.Again {
+	if do == cutover.again {
 		why = state.Waits(c.limits, time.Now().UTC())
 	}
 	if was := c.s.progress().Waits; why.Text != was.Text {
@@ -165,7 +165,7 @@ func (c *precopy) publishWait(do cutover.Choice, state cutover.State) {
 }
 
 // tooLong builds the error for giving up because the blackout would exceed the budget.
-func (c *precopy) tooLong(state cutover.State, expected cutover.Prediction) error {
+func (c *precopy) tooLong(state cutover.RoundsState, expected cutover.Prediction) error {
 	p := c.s.progress()
 	if p.Round == 1 && state.Best < expected.Blackout { // the prediction still counts all pages as changed
 		return errs.New(errs.Refused, "a cut-over of %s would take at least %s, more than the %s allowed",
@@ -184,7 +184,7 @@ func (c *precopy) tooLong(state cutover.State, expected cutover.Prediction) erro
 }
 
 // overBudget explains why a cut-over is requested although it exceeds the budget. It returns "" within the budget.
-func (c *precopy) overBudget(state cutover.State, expected cutover.Prediction) string {
+func (c *precopy) overBudget(state cutover.RoundsState, expected cutover.Prediction) string {
 	guess := c.s.progress().BlackoutGuess
 	if guess <= c.limits.Downtime {
 		return ""

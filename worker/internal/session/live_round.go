@@ -50,7 +50,7 @@ func (c *precopy) round(ctx context.Context) error {
 	})
 	scanning := time.Since(begun) - offering
 	var cost transfer.RoundReport
-	var files cutover.Files
+	var files cutover.FilesCost
 	if err == nil {
 		reporter.enter(readingFiles)
 		files, err = c.files.send(ctx, mirror.PassOptions{})
@@ -72,13 +72,13 @@ func (c *precopy) round(ctx context.Context) error {
 	if was := c.s.progress().Tracker; stats.Fallback != "" && (was != c.memory.tracker.Name() || n == 1) {
 		c.s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = c.memory.tracker.Name() })
 	}
-	c.rounds = append(c.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: c.s.progress().Limit, Paced: paced, Closing: c.priority.current == pace.Closing, Files: files, Round: workerapi.Round{
+	c.rounds = append(c.rounds, cutover.RoundCost{Since: since, Throttle: throttle, Limit: c.s.progress().Limit, Paced: paced, Closing: c.priority.current == pace.Closing, Files: files, Round: workerapi.Round{
 		N: n, Track: stats.RoundReport, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &c.rounds[len(c.rounds)-1]
 	last.Load, last.Trip, last.Scanning, last.Shape = load, cost.Trip, scanning, shape
 	if len(c.rounds) > keptRounds { // a waiting source makes any number of rounds
-		c.rounds = append([]cutover.Round(nil), c.rounds[1:]...)
+		c.rounds = append([]cutover.RoundCost(nil), c.rounds[1:]...)
 	}
 	now := c.out.Progress()
 	c.s.publishProgress(func(p *workerapi.Progress) {
@@ -89,7 +89,7 @@ func (c *precopy) round(ctx context.Context) error {
 			p.Rounds = append(p.Rounds, l.Round)
 		}
 		costs := c.memory.costs()
-		expected := cutover.Predict(c.rounds, p.PagesTotal, costs)
+		expected := cutover.predict(c.rounds, p.PagesTotal, costs)
 		p.Expected = workerapi.Expected{Way: costs.Way, Own: expected.Own, Link: expected.Link}
 		p.BlackoutGuess, p.DirtyRate, p.Rate = expected.Blackout, expected.DirtyRate, now.Rate
 	})
@@ -108,7 +108,7 @@ func (c *precopy) load() float64 {
 
 // shape counts the tree's threads and descriptors, on which CRIU's time depends. The last rounds before the freeze have no
 // time for that, and keep the previous count.
-func (c *precopy) shape() (shape cutover.Shape) {
+func (c *precopy) shape() (shape cutover.TreeShape) {
 	if n := len(c.rounds); n >= 1 && c.priority.current == pace.Closing {
 		return c.rounds[n-1].Shape
 	}
@@ -139,16 +139,16 @@ func (c *precopy) shape() (shape cutover.Shape) {
 // These rounds leave the files alone, because the dump's options already name the tree's tmpfs mounts. They publish
 // nothing, because the coordinators and the clients would handle the events during the freeze.
 func (c *precopy) catchUp(ctx context.Context) error {
-	if !cutover.CatchesUp(c.rounds) {
+	if !cutover.catchesUp(c.rounds) {
 		return nil
 	}
 	tracker := c.memory.tracker
 	if exact, ok := track.AsExact(tracker); ok {
 		tracker = exact // no fallback now: another tracker may need another kind of dump
 	}
-	inTime, cancel := context.WithTimeout(ctx, cutover.CatchUpTime)
+	inTime, cancel := context.WithTimeout(ctx, cutover.catchUpTime)
 	defer cancel()
-	for first := len(c.caughtUp); inTime.Err() == nil && cutover.CatchesUpAgain(c.caughtUp[first:]); {
+	for first := len(c.caughtUp); inTime.Err() == nil && cutover.catchesUpAgain(c.caughtUp[first:]); {
 		begun := time.Now()
 		stats, err := tracker.Round(ctx, c.out.offer) // an interrupted round would make the tracker start over
 		if err == nil {

@@ -19,7 +19,7 @@ import (
 
 // caching copies the source tree's memory into the page cache during probation, in case the workload moves back.
 type caching struct {
-	entry *hostmem.Entry
+	entry *hostmem.cacheEntry
 	cpu   *pace.CPU
 	stop  context.CancelFunc
 	over  chan struct{} // closed when reading has stopped

@@ -52,7 +52,7 @@ func (l *liveTarget) work(ctx context.Context) error {
 		return err
 	}
 	in := &incoming{ctx: ctx, reservation: l.t.reservation, migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
-	in.shared, in.begun = sharedmem.New(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
+	in.shared, in.begun = sharedmem.NewSharedMemory(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean, in.shared.OwnIPC = l.lean, l.t.req.Inventory.OwnIPCNS
 	in.features, in.forecasts = l.t.host.cfg.connectionFeatures(), make(chan hooks.Forecast)
 	defer in.shared.Close()

@@ -27,7 +27,7 @@ import (
 const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
 	kindChanges = "changes" // what has changed in the tree's files: tree.SourceFiles.Mirror
-	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
+	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.SharedPiece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
 
 	kindConnections = "connections" // a forecast: an image.Carried of the running tree
@@ -128,9 +128,9 @@ func (o *outgoing) drop(gone []image.Space) error {
 
 // announceShared sends the list of shared memory pieces.
 func (o *outgoing) announceShared(shared []track.Piece) error {
-	pieces := []sharedmem.Piece{}
-	for _, p := range shared[:min(len(shared), sharedmem.MaxPieces)] {
-		pieces = append(pieces, sharedmem.Piece{ID: p.ID, Name: p.Name, Size: p.Size})
+	pieces := []sharedmem.SharedPiece{}
+	for _, p := range shared[:min(len(shared), sharedmem.MaxSharedPieces)] {
+		pieces = append(pieces, sharedmem.SharedPiece{ID: p.ID, Name: p.Name, Size: p.Size})
 	}
 	meta, err := json.Marshal(pieces)
 	if err != nil {

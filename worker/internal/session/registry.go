@@ -80,7 +80,7 @@ type Registry struct {
 
 	opened    atomic.Uint64 // sessions opened since the start
 	bandwidth bandwidth
-	memory    *hostmem.Account
+	memory    *hostmem.memoryAccount
 
 	sets        barrier.Sets
 	setRestores sync.RWMutex // see targetSet.takeTurn
@@ -104,7 +104,7 @@ func New(cfg Config) *Registry {
 		cfg:       cfg,
 		bandwidth: bandwidth{of: map[migration.ID]*sending{}},
 		sessions:  map[migration.ID]*session{}, epochs: map[string]migration.Epoch{},
-		memory: hostmem.New(hostmem.Config{Host: cfg.Host, Free: cfg.MemoryFree, Limit: cfg.MemoryLimit, Stores: cfg.Stores, Log: cfg.Log}),
+		memory: hostmem.newMemoryAccount(hostmem.memoryConfig{Host: cfg.Host, Free: cfg.MemoryFree, Limit: cfg.MemoryLimit, Stores: cfg.Stores, Log: cfg.Log}),
 	}
 	r.ctx, r.close = context.WithCancel(context.Background())
 	return r

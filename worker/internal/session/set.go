@@ -24,7 +24,7 @@ const (
 	allGranted  barrier.Point = "granted"      // all may freeze, so they can start to hold back new connections
 	allDrained  barrier.Point = "drained"      // connections have finished opening and closing, so CRIU can start
 	allCaughtUp barrier.Point = "caught up"    // the last rounds are over, so no member is frozen while another still copies
-	firstFrozen barrier.Point = "first frozen" // the members that must freeze before the others have; see pairs.Order
+	firstFrozen barrier.Point = "first frozen" // the members that must freeze before the others have; see pairs.FreezeOrder
 	allFrozen   barrier.Point = "frozen"       // no member runs
 	allClear    barrier.Point = "clear"        // no member needs another attempt; from here on no dump is repeated
 	allDumped   barrier.Point = "dumped"       // CRIU has finished; only members with common volumes wait here

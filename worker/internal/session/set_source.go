@@ -18,10 +18,10 @@ type sourceSet struct {
 	s    *session
 	tree tree.SourceTree
 
-	member        *barrier.Member // nil if the tree moves alone
-	order         pairs.Order     // the order in which the members freeze
-	sharesVolumes bool            // the tree has volumes in common with other members
-	otherFailed   atomic.Bool     // the freeze has failed because another member has
+	member        *barrier.Member   // nil if the tree moves alone
+	order         pairs.FreezeOrder // the order in which the members freeze
+	sharesVolumes bool              // the tree has volumes in common with other members
+	otherFailed   atomic.Bool       // the freeze has failed because another member has
 }
 
 // alone reports whether the tree moves without a set.
@@ -61,17 +61,17 @@ func (set *sourceSet) awaitVerdict(ctx context.Context) {
 
 // waitAndInspect waits at p, and then lists the Unix sockets of the set, once for all members. It returns nil for a tree
 // that moves alone.
-func (set *sourceSet) waitAndInspect(ctx context.Context, p barrier.Point) (*pairs.Sight, error) {
+func (set *sourceSet) waitAndInspect(ctx context.Context, p barrier.Point) (*pairs.PairSight, error) {
 	if set.member == nil {
 		return nil, nil //nolint:nilnil // there is no set
 	}
-	own := pairs.Tree{Name: set.s.req.Spec.Name}
+	own := pairs.PairedTree{Name: set.s.req.Spec.Name}
 	if t := set.tree.Tree(); set.s.req.Spec.Traits().SetNetwork {
 		own.Pids, own.NetNS = proc.Tree(t.Pid, t.Cgroup), proc.Path(t.Pid, "ns/net")
 	} else if !set.s.req.Inventory.OwnNetNS {
 		own.Pids = proc.Tree(t.Pid, t.Cgroup)
 	}
-	sockets, err := barrier.Pool(ctx, set.member, p, own, pairs.Inspect)
+	sockets, err := barrier.Pool(ctx, set.member, p, own, pairs.InspectPairs)
 	if err == nil {
 		set.order.Learn(sockets)
 	}
@@ -93,18 +93,18 @@ func (set *sourceSet) awaitClients(ctx context.Context) error {
 // waitFrozen waits until all members are frozen, and adds this one's unix connections with the others to its images.
 func (set *sourceSet) waitFrozen(ctx context.Context, images string) error {
 	set.member.Contribute(firstFrozen, nil)
-	sockets, err := set.waitAndInspect(ctx, allFrozen)
-	if sockets == nil {
+	sight, err := set.waitAndInspect(ctx, allFrozen)
+	if sight == nil {
 		return err
 	}
-	ends, err := sockets.Ends(set.s.req.Spec.Name)
+	ends, err := sight.Ends(set.s.req.Spec.Name)
 	if err == nil && !set.s.req.Spec.ResetConnections && !set.s.req.Options.ResetConnections {
-		err = sockets.NoLookups(set.s.req.Spec.Name)
+		err = sight.NoLookups(set.s.req.Spec.Name)
 	}
 	if err != nil {
 		return err
 	}
-	return pairs.Write(images, ends)
+	return pairs.WritePairs(images, ends)
 }
 
 // waitDumped waits until no member's dump changes the tree's files any more. CRIU makes links to deleted files.

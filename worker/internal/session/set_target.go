@@ -40,7 +40,7 @@ func (set *targetSet) join(ctx context.Context) (held, unlock func(), err error)
 	if err := network.PrimeLoopback(); err != nil {
 		set.t.log.Warn("a connection within the set may stall for 3 s after the move", "error", err)
 	}
-	lock, err := inflight.Lock(set.t.req.Spec.Name, ports)
+	lock, err := inflight.LockPorts(set.t.req.Spec.Name, ports)
 	if err != nil {
 		member.Leave()
 		return nil, nil, err
@@ -92,7 +92,7 @@ func (set *targetSet) waitStaged(ctx context.Context) (release func(), err error
 	}
 	defer set.t.timeWait()()
 	images := set.t.reservation.Images()
-	own, err := pairs.Load(images)
+	own, err := pairs.LoadPairs(images)
 	if err != nil {
 		return release, err
 	}
@@ -100,14 +100,14 @@ func (set *targetSet) waitStaged(ctx context.Context) (release func(), err error
 		own.NetNS = set.t.reservation.Process().NetNS()
 	}
 	type connected struct {
-		pairs.Sockets
+		pairs.PairSockets
 		err error
 	}
 	var all connected
 	if len(own.Ends) == 0 && !set.t.sharesVolumes {
 		set.member.Contribute(allStaged, own)
-	} else if all, err = barrier.Pool(ctx, set.member, allStaged, own, func(trees []pairs.Arrived) (c connected) {
-		c.Sockets, c.err = pairs.Connect(trees)
+	} else if all, err = barrier.Pool(ctx, set.member, allStaged, own, func(trees []pairs.ArrivedPairs) (c connected) {
+		c.PairSockets, c.err = pairs.ConnectPairs(trees)
 		return c
 	}); err != nil {
 		<-ctx.Done() // the verdict names the member that has failed

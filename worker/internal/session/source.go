@@ -70,7 +70,7 @@ type sourceStrategy interface {
 // newSource makes s the source of its migration.
 func newSource(s *session) *source {
 	src := &source{
-		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.snapshot().Final, pacer: pacer{pressAt: halfDeadline(s.req.Options)},
+		session: s, limits: cutover.limitsOf(s.req.Options), final: s.snapshot().Final, pacer: pacer{pressAt: halfDeadline(s.req.Options)},
 		mayFreeze: make(chan struct{}), noted: make(chan error, 1), dir: s.host.imagesOf(s.req.Migration),
 	}
 	if s.req.Options.IsCold() {

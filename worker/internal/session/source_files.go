@@ -79,16 +79,16 @@ func (f *fileSender) reserveDigests(need int64) int64 {
 }
 
 // send sends what has changed in the tree's files.
-func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover.Files, error) {
+func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover.FilesCost, error) {
 	if f.asked != nil {
 		if err := wait.On(ctx, f.asked); err != nil {
-			return cutover.Files{}, err
+			return cutover.FilesCost{}, err
 		}
 	}
 	m := f.tree.Files()
 	if pass.When == mirror.Running {
 		if _, err := m.Tmpfs(); err != nil {
-			return cutover.Files{}, err
+			return cutover.FilesCost{}, err
 		}
 	}
 	pass.Lend = f.reserveDigests
@@ -112,7 +112,7 @@ func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover
 		f.pause.spent("the file "+found.Longest.Path, found.Longest.Took)
 		f.s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
 	}
-	return cutover.Files{
+	return cutover.FilesCost{
 		Sent: found.Sent, Took: took, Look: max(0, took-out.took-found.Listening), Paced: out.paced, Listening: found.Listening,
 		Longest: found.Longest.Path, LongestTook: found.Longest.Took,
 	}, err

@@ -11,8 +11,8 @@ import (
 )
 
 // leftBehind returns the connections that do not move with the tree. The dump lists them in its images.
-func (s *source) leftBehind() external.Connections {
-	all, err := external.Read(s.dumpDir())
+func (s *source) leftBehind() external.CutConnections {
+	all, err := external.ReadCuts(s.dumpDir())
 	if err != nil {
 		s.log.Warn("the peers of connections that stay behind are not told", "error", err)
 	}

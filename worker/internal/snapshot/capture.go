@@ -196,7 +196,7 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	}
 	m.Copies = c.copiesOfFiles()
 	options = c.beforeDump(r, options)
-	options.External = treestate.Merge(options.External, c.sender.External())
+	options.External = treestate.MergeExternal(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()
 	return m
 }

@@ -175,7 +175,7 @@ func (p *Points) keepsNames(r records.Record, m Manifest) error {
 		copied = append(copied, t.Inside)
 	}
 	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.HostShm }) {
-		copied = append(copied, shmfiles.Memory)
+		copied = append(copied, shmfiles.Dir)
 	}
 	for _, path := range named {
 		if !slices.ContainsFunc(copied, func(dir string) bool { return mounts.Below(dir, path) }) {

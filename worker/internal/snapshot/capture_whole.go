@@ -77,7 +77,7 @@ func (c *capture) describePaths(ctx context.Context) (err error) {
 	r := c.Record
 	user := resources.VolumeUser{Spec: r.Spec, Pids: r.Pids(), Unit: r.Service.UnitName(), Owners: access.NewIDs()}
 	if saved := c.whole.setup.Container; saved != nil {
-		user.Binds = slices.Collect(maps.Values(managers.Binds(*saved)))
+		user.Binds = slices.Collect(maps.Values(managers.ContainerBinds(*saved)))
 	}
 	for _, dir := range r.Spec.Carried() {
 		var st unix.Stat_t
@@ -106,7 +106,7 @@ func (c *capture) describeFirewall(ctx context.Context, m *Manifest) (err error)
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !r.Spec.IsContainer() {
 		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
-		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
+		options.External = treestate.MergeExternal(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
 	return options
 }

@@ -35,7 +35,7 @@ type Dir struct {
 // openDir opens an existing directory. It fails with errs.Refused if another user may have created it or can
 // write to it, and with fs.ErrNotExist if it is missing.
 func openDir(path string) (*Dir, error) {
-	f, err := owned.Open(path)
+	f, err := owned.OpenOwned(path)
 	if err != nil {
 		return nil, err
 	}

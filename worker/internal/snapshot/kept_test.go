@@ -51,7 +51,7 @@ func TestEveryKindOfCheckpointOfEveryReleaseOpensWhole(t *testing.T) {
 		}
 		confinement, err1 := image.ReadConfinement(dir + "/hardened")
 		segments, err2 := sysv.Load(dir + "/sharer")
-		cut, err3 := external.Read(dir + "/cached")
+		cut, err3 := external.ReadCuts(dir + "/cached")
 		blank, err4 := os.Create(dir + "/blank")
 		if err := errors.Join(err1, err2, err3, err4, image.FillBlank(dir+"/cached", blank), blank.Close()); err != nil {
 			t.Fatal(err)

@@ -323,7 +323,7 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 	for _, e := range entries {
 		info, err := e.Info()
 		if err == nil {
-			err = owned.Check(e.Name(), info)
+			err = owned.CheckOwned(e.Name(), info)
 		}
 		if err != nil {
 			return notOurs(dir, err)

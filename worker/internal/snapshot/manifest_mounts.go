@@ -16,7 +16,7 @@ import (
 // of its volumes. onHost are the point's places by the paths on its host.
 func containerPlaces(m Manifest, onHost map[string]string) map[string]string {
 	places := map[string]string{"/": points.CopyPath(files.Layer)}
-	binds := managers.Binds(*m.Setup.Container)
+	binds := managers.ContainerBinds(*m.Setup.Container)
 	for _, inside := range slices.Sorted(maps.Keys(binds)) {
 		source := binds[inside]
 		for _, volume := range slices.Sorted(maps.Keys(onHost)) { // the innermost comes last

@@ -43,7 +43,7 @@ type Restoration struct {
 	// Lazy says that this host can restore a tree before its memory is there.
 	Lazy bool
 	// Set is nil unless other members of its set are restored with it.
-	Set *joint.Member
+	Set *joint.RestoreMember
 }
 
 // Run restores the tree into a new place, and leaves it in its final state. r is the record of a starting workload; it

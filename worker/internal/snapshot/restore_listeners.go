@@ -59,7 +59,7 @@ func (x Restoration) privateDirs(s workload.Spec) []string {
 			dirs = append(dirs, v.Inside)
 		}
 	}
-	for i, dir := range sandbox.Private {
+	for i, dir := range sandbox.PrivateDirs {
 		if x.From.Stored(x.Manifest).Has(files.Tmp + i) {
 			dirs = append(dirs, dir)
 		}

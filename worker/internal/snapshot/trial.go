@@ -40,7 +40,7 @@ func OpenForTrial(ctx context.Context, path string, secret keyring.Secret) (*Dir
 	}
 	own, err := dir.images().indexNames()
 	if err == nil { // one member brings a common volume for all
-		dir.names, err = joint.Pool(ctx, joint.From(ctx), named, own)
+		dir.names, err = joint.PoolInRestore(ctx, joint.RestoreMemberOf(ctx), named, own)
 	}
 	if err != nil {
 		dir.Close()

@@ -81,7 +81,7 @@ func (s Service) DisarmCold(ctx context.Context) error {
 // service is up.
 func (s Service) StartDisarmed(ctx context.Context) error {
 	if s.Manager != systemdName {
-		return errs.Wrap(managers.For(s.Manager).Runner.StartDisarmed(ctx, s.Name), "start %s", s)
+		return errs.Wrap(managers.ManagerOf(s.Manager).Runner.StartDisarmed(ctx, s.Name), "start %s", s)
 	}
 	if s.HasPin() { // the pin is from an earlier stay on this host, and a reboot may have removed its token
 		if err := s.Pin(ctx); err != nil {
@@ -108,7 +108,7 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 			return s.StopsAlone(ctx)
 		})
 	}
-	c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
+	c, err := managers.ManagerOf(s.Manager).Runner.Inspect(ctx, s.Name)
 	switch {
 	case err != nil:
 		return err

@@ -171,7 +171,7 @@ func (c containers) Pin(ctx context.Context, id string) error {
 	} else if err != nil {
 		return err
 	}
-	return startguard.Pin(found)
+	return startguard.PinStarts(found)
 }
 
 // Unpin implements Manager.
@@ -179,7 +179,7 @@ func (c containers) Unpin(ctx context.Context, id string) error {
 	if c.unit != "" {
 		return systemd{}.Unpin(ctx, c.unit)
 	}
-	return startguard.Unpin(id)
+	return startguard.UnpinStarts(id)
 }
 
 // Offer implements Manager. It offers nothing: a container's manager takes part in the restore, so it has no tree to

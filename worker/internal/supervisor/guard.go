@@ -113,7 +113,7 @@ func (g *Guard) write(ctx context.Context, r Restraint) (written bool, err error
 	name := r.unit()
 	put := func(path, text string) error {
 		if err := writeDropIn(path, text); err != nil {
-			return errs.New(errs.Failed, "%s cannot be written: %w", path, startguard.Errno(err)).WithNext("let the worker write to %s", filepath.Dir(path))
+			return errs.New(errs.Failed, "%s cannot be written: %w", path, startguard.PlainErrno(err)).WithNext("let the worker write to %s", filepath.Dir(path))
 		}
 		written = true
 		return nil

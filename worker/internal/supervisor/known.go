@@ -108,7 +108,7 @@ func Of(ctx context.Context, root int) (Watch, error) {
 }
 
 func foreign(root int, manager, stop string) error {
-	if managers.Has(manager) {
+	if managers.HasManager(manager) {
 		return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 			WithNext("adopt its container, with --container %s:NAME", manager)
 	}

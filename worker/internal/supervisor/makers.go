@@ -17,8 +17,8 @@ import (
 // prevents that, so such a container is refused.
 
 // makerOf refuses a container that a service of this host, other than its own unit, would create anew.
-func makerOf(ctx context.Context, manager, name, own string) ([]container.Finding, error) {
-	if !Booted() || !managers.For(manager).HasCommand {
+func makerOf(ctx context.Context, managerName, name, own string) ([]container.Finding, error) {
+	if !Booted() || !managers.ManagerOf(managerName).HasCommand {
 		return nil, nil
 	}
 	c, err := connect(ctx)
@@ -31,7 +31,7 @@ func makerOf(ctx context.Context, manager, name, own string) ([]container.Findin
 		return nil, err
 	}
 	for _, s := range loaded {
-		if s.Name == own || !creates(unitText(s.Name), manager, name) {
+		if s.Name == own || !creates(unitText(s.Name), managerName, name) {
 			continue
 		}
 		u, err := inspectUnit(ctx, c, s.Name)

@@ -107,7 +107,7 @@ func readNow(ctx context.Context, name string) (now Now, err error) {
 }
 
 func containerNow(ctx context.Context, s Service) (Now, error) {
-	c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
+	c, err := managers.ManagerOf(s.Manager).Runner.Inspect(ctx, s.Name)
 	if err != nil && errs.KindOf(err) == errs.NotFound {
 		return Now{}, nil
 	}

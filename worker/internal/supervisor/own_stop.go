@@ -75,7 +75,7 @@ func (s Service) MayStartAgain(ctx context.Context) error {
 			return nil
 		})
 	}
-	c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
+	c, err := managers.ManagerOf(s.Manager).Runner.Inspect(ctx, s.Name)
 	if err == nil && c.AutoRemove {
 		return errs.New(errs.Refused, "%s is removed with its files when it stops", s).
 			WithNext("create it so that it stays; or use `%s restart`, which kills it if it does not end in time", s.Manager)

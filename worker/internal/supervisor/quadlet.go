@@ -117,7 +117,7 @@ func finding(refuses bool, fix, format string, args ...any) container.Finding {
 // ExamineContainer returns what container.Manager.Examine finds, and adds what systemd says of the container's unit.
 func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (container.Report, error) {
 	manager, _ := spec.Container()
-	r, err := managers.For(manager).Mover.Examine(ctx, id, spec)
+	r, err := managers.ManagerOf(manager).Mover.Examine(ctx, id, spec)
 	if err != nil {
 		return r, err
 	}

@@ -47,7 +47,7 @@ const (
 // Stopping asks the service's manager how it stops the service, and how far a stop has come.
 func (s Service) Stopping(ctx context.Context) (Stopping, error) {
 	if s.Manager != systemdName {
-		c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
+		c, err := managers.ManagerOf(s.Manager).Runner.Inspect(ctx, s.Name)
 		return Stopping{Signal: c.StopSignal.Signal(), Limit: c.StopTimeout}, errs.Wrap(err, "ask for %s", s)
 	}
 	c, err := connect(ctx)

@@ -96,8 +96,8 @@ func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
 	}
-	if managers.Has(s.Manager) {
-		return containers{managers.For(s.Manager).Runner, s.Unit}, nil
+	if managers.HasManager(s.Manager) {
+		return containers{managers.ManagerOf(s.Manager).Runner, s.Unit}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }

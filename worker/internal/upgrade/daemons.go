@@ -20,8 +20,8 @@ import (
 	"drover/internal/releases"
 )
 
-// Daemon is a running worker or coordinator.
-type Daemon struct {
+// upgradeDaemon is a running worker or coordinator.
+type upgradeDaemon struct {
 	Role    string `json:"role"` // "worker" or "coordinator"
 	Pid     int    `json:"pid"`
 	Version string `json:"version"` // as its `drover version` says
@@ -32,13 +32,13 @@ const versionTimeout = 10 * time.Second
 
 // oldDaemons returns this host's daemons that are of a release before protocol.Previous. It leaves out those in
 // containers, and those whose version it cannot learn.
-func oldDaemons(ctx context.Context) ([]Daemon, error) {
+func oldDaemons(ctx context.Context) ([]upgradeDaemon, error) {
 	pids, err := proc.All()
 	if err != nil {
 		return nil, errs.WrapAs(errs.Failed, err, "list this host's processes")
 	}
 	ownPids := proc.Namespace(os.Getpid(), "pid")
-	var old []Daemon
+	var old []upgradeDaemon
 	for _, pid := range pids {
 		commandLine, _ := proc.Head(pid, "cmdline") // a process that has ended has none
 		role := roleOf(string(commandLine))
@@ -46,7 +46,7 @@ func oldDaemons(ctx context.Context) ([]Daemon, error) {
 			continue
 		}
 		if v, known := versionOf(ctx, pid); known && isUnsupported(v.Release) {
-			old = append(old, Daemon{Role: role, Pid: pid, Version: v.Version})
+			old = append(old, upgradeDaemon{Role: role, Pid: pid, Version: v.Version})
 		}
 	}
 	return old, nil
@@ -99,6 +99,6 @@ func isRootsDrover(program *os.File) bool {
 
 // isUnsupported reports whether a release, by its number, speaks a protocol before protocol.Previous.
 func isUnsupported(number string) bool {
-	number = cmp.Or(number, releases.Earlier[0].Number)
-	return slices.ContainsFunc(releases.Earlier, func(r releases.Release) bool { return r.Number == number && r.Format < protocol.Previous })
+	number = cmp.Or(number, releases.EarlierReleases[0].Number)
+	return slices.ContainsFunc(releases.EarlierReleases, func(r releases.Release) bool { return r.Number == number && r.Format < protocol.Previous })
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyReleasesBeforeThePreviousOneAreUnsupported(t *testing.T) {
-	for number, want := range map[string]bool{"": true, "0.3.0": true, "0.4.0": false, releases.Current: false, "9.0.0": false} {
+	for number, want := range map[string]bool{"": true, "0.3.0": true, "0.4.0": false, releases.CurrentRelease: false, "9.0.0": false} {
 		if got := isUnsupported(number); got != want {
 			t.Errorf("%q: got %t", number, got)
 		}

@@ -1,5 +1,5 @@
 // Package upgrade finds what stands in the way of replacing a host's daemons by this program. It runs beside the old
-// daemons, and changes nothing. Start with Check.
+// daemons, and changes nothing. Start with checkUpgrade.
 package upgrade
 
 import (
@@ -15,26 +15,26 @@ import (
 	"drover/worker/internal/workloads/keepers"
 )
 
-// Report is the result of Check.
-type Report struct {
+// upgradeReport is the result of checkUpgrade.
+type upgradeReport struct {
 	// OldKeepers names the services that this release cannot dump until they get a new keeper.
 	OldKeepers []string `json:"old_keepers,omitempty"`
 	// SilentKeepers names the services whose keepers have not answered, so that their age is unknown.
 	SilentKeepers []string `json:"silent_keepers,omitempty"`
 	// OldDaemons are the daemons that run here and that this release does not work with.
-	OldDaemons []Daemon `json:"old_daemons,omitempty"`
+	OldDaemons []upgradeDaemon `json:"old_daemons,omitempty"`
 }
 
-// Check looks at the keepers of the worker with these directories, and at the host's daemons. It needs root.
-func Check(ctx context.Context, stateDir, runDir string) (Report, error) {
+// checkUpgrade looks at the keepers of the worker with these directories, and at the host's daemons. It needs root.
+func checkUpgrade(ctx context.Context, stateDir, runDir string) (upgradeReport, error) {
 	if os.Geteuid() != 0 {
-		return Report{}, errs.New(errs.Forbidden, "only root can ask this host's keepers").WithNext("repeat the command with sudo")
+		return upgradeReport{}, errs.New(errs.Forbidden, "only root can ask this host's keepers").WithNext("repeat the command with sudo")
 	}
 	all, err := readRecords(stateDir)
 	if err != nil {
-		return Report{}, err
+		return upgradeReport{}, err
 	}
-	var report Report
+	var report upgradeReport
 	report.OldKeepers, report.SilentKeepers = keepers.TooOld(ctx, &resources.Host{RunDir: runDir}, all)
 	report.OldDaemons, err = oldDaemons(ctx)
 	return report, err

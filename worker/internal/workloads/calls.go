@@ -19,8 +19,8 @@ import (
 	"drover/worker/internal/workloads/traffic"
 )
 
-// Tracking makes a tracker of a tree's memory for PointsOf.
-type Tracking = capture.Tracking
+// PointTracking makes a tracker of a tree's memory for PointsOf.
+type PointTracking = capture.Tracking
 
 // The methods in this file pass each call on to the part that owns it.
 
@@ -64,7 +64,7 @@ func (h *Host) TreeEpoch(name string) migration.Epoch { return h.here.Store.Get(
 // Stale calls [registry.Registry.Stale].
 func (h *Host) Stale(context.Context) (map[string][]string, error) { return h.registry.Stale(), nil }
 
-// Rearm calls [attached.Controller.RearmJob] for a job, and otherwise [services.Controller.RearmLeftBehind].
+// Rearm calls [attached.Controller.RearmJob] for a job, and otherwise [services.managerController.RearmLeftBehind].
 func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	if out, err = h.attached.RearmJob(ctx, supervisor.Systemd(req.Unit).Name, req.Confirm); out.Workload != "" {
 		return out, err
@@ -75,17 +75,17 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 	return out, err
 }
 
-// Data calls [services.Controller.LastChanges].
+// Data calls [services.managerController.LastChanges].
 func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
 	return h.services.LastChanges(ctx, dirs)
 }
 
-// Pin calls [attached.Controller.Protect] and [services.Controller.Pin].
+// Pin calls [attached.Controller.Protect] and [services.managerController.Pin].
 func (h *Host) Pin(ctx context.Context, name string) error {
 	return cmp.Or(h.attached.Protect(ctx, name), h.services.Pin(ctx, name)) // a refused job leaves no service unpinned
 }
 
-// Unprotected calls [attached.Controller.Unprotect] and [services.Controller.Unpin].
+// Unprotected calls [attached.Controller.Unprotect] and [services.managerController.Unpin].
 func (h *Host) Unprotected(ctx context.Context, name string) error {
 	h.attached.Unprotect(ctx, name)
 	return h.services.Unpin(ctx, name)
@@ -108,9 +108,9 @@ func (h *Host) HoldsOutput(name string) bool { return h.outputs.Holds(name) }
 // KeepNetwork calls [traffic.Repairer.Start].
 func (h *Host) KeepNetwork(ctx context.Context) (stop func()) { return h.repairer.Start(ctx) }
 
-// Mute calls [traffic.Mute].
+// Mute calls [traffic.mute].
 func (h *Host) Mute(link string, names []string) (io.Closer, error) {
-	return traffic.Mute(h.here, link, names)
+	return traffic.mute(h.here, link, names)
 }
 
 // Start calls [orders.Executor.Start].
@@ -225,7 +225,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 }
 
 // PointsOf calls [capture.Capturer.PointsOf].
-func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+func (h *Host) PointsOf(ctx context.Context, name string, tracking PointTracking) (points.Taker, error) {
 	return h.capturer.PointsOf(ctx, name, tracking)
 }
 

@@ -54,7 +54,7 @@ type Config struct {
 	// Router is this host's part of the cluster networks. It may be nil.
 	Router *routed.Router
 	// Drift takes the problems that this host cannot repair. It may be nil.
-	Drift *drift.Board
+	Drift *drift.DriftBoard
 	// Leased reports whether this host enforces a lease of the workload. It may be nil.
 	Leased func(name string) bool
 	// MayHaveRun lists the unfinished live moves to this host that have had COMMIT, according to its journal.

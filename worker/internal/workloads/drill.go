@@ -67,7 +67,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	own.here.DrillLog, own.restorer.IsTrial = h.here.FailedLog(name), req.Trial
 	var saved *container.Saved
 	var was, isolated workload.Spec
-	set := joint.From(ctx)
+	set := joint.RestoreMemberOf(ctx)
 	own.restorer.ForDrill = func(ctx context.Context, stored local.Stored) (err error) {
 		own.here.DrillLocal, err = h.local.ForDrill(ctx, was, set.Names(), stored, filepath.Join(h.drillState(id), "local"))
 		return err
@@ -87,15 +87,15 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if err := checkRecovery(m); err != nil {
 			return err
 		}
-		own.here.DrillLinks = links.Lacking(m.Links, m.Spec)
+		own.here.DrillLinks = links.LackingLinks(m.Links, m.Spec)
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		own.here.DrillAccounts = attached.SavedAccounts(m.Attached)
 		ownNetwork, held := m.Spec.HasOwnNetwork(), slices.Clone(req.Held)
-		if saved = m.Setup.Container; saved != nil && managers.Address(*saved) != "" {
+		if saved = m.Setup.Container; saved != nil && managers.ContainerAddress(*saved) != "" {
 			if published, err := netip.ParsePrefix(m.Spec.Address); err == nil {
 				held = append(held, published.Addr())
 			}
-			m.Spec.Address, m.Spec.Gateway, ownNetwork = managers.Address(*saved), "", true
+			m.Spec.Address, m.Spec.Gateway, ownNetwork = managers.ContainerAddress(*saved), "", true
 		}
 		was = m.Spec
 		err := h.isolateSpec(m, id)
@@ -115,7 +115,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		report.Restored = time.Since(report.Began)
 		copied := own.prober(st)
 		if copied.Address = own.here.Address(isolated); saved != nil {
-			copied.Inner = managers.InnerPorts(*saved)
+			copied.Inner = managers.ContainerInnerPorts(*saved)
 		}
 		if len(req.Probes) == 0 {
 			report.Probes, failed = copied.AskPorts(ctx, req.Within, report.Began)
@@ -159,8 +159,8 @@ func checkRecovery(m *snapshot.Manifest) error {
 			return err
 		}
 	}
-	for _, l := range links.Lacking(m.Links, m.Spec) {
-		if err := links.Check(l, m.Spec); err != nil {
+	for _, l := range links.LackingLinks(m.Links, m.Spec) {
+		if err := links.CheckLink(l, m.Spec); err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
 
 // endDrill removes a drill with all that it has made.
 func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
-	set := joint.From(ctx)
+	set := joint.RestoreMemberOf(ctx)
 	err := set.InTurn(func() error { return own.Remove(ctx, id, true) })
 	set.AwaitRemoval() // one of them has the volumes of all
 	if errs.KindOf(err) == errs.NotFound {

@@ -32,7 +32,7 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 	if r.State != workload.Running {
 		return nil, errs.New(errs.Conflict, "cannot enter service %s: it is %s", name, r.State).WithNext("see `drover show %s`", name)
 	}
-	env, err := drivers.For(r.Spec).Inspector.Environment(r)
+	env, err := drivers.Driver(r.Spec).Inspector.Environment(r)
 	if err != nil {
 		return nil, err
 	}

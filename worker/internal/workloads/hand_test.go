@@ -295,7 +295,7 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	if err := h.here.Claim(&r); err != nil {
 		return err
 	}
-	d := drivers.For(r.Spec)
+	d := drivers.Driver(r.Spec)
 	x := snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}
 	if s.Do == "leave-restored" { // the tree runs, and no record says so
 		return x.Run(ctx, &r, &resources.Undo{}, s.Final)

@@ -51,9 +51,9 @@ type Host struct {
 	access     *access.Book         // likewise
 	local      *local.Controller    // likewise
 	keepers    *keepers.Keepers
-	services   *services.Controller
+	services   *services.managerController
 	arrivals   *arrivals.Checker
-	projects   *projects.Controller
+	projects   *projects.projectController
 	follower   *follow.Follower
 	outputs    *traffic.Outputs
 	repairer   *traffic.Repairer
@@ -86,7 +86,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	stored, err := records.OpenStore(cfg.StateDir)
 	if cfg.parent == nil {
-		stored.SoftReboots = boot.Current(cfg.RunDir, cfg.Log).Soft
+		stored.SoftReboots = boot.CurrentBoot(cfg.RunDir, cfg.Log).Soft
 	}
 	if err == nil {
 		err = stored.ForgetOldCluster()
@@ -153,14 +153,14 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	if p := cfg.parent; p != nil {
 		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
 	}
-	h.registry = registry.New(h.here)
+	h.registry = registry.newRegistry(h.here)
 	if cfg.parent == nil {
 		h.attached = attached.New(h.here, h.registry.Boot)
 		h.attached.Unmanaged = h.Unmanaged
 	}
 	if cfg.Host != "" && cfg.parent == nil {
 		h.servers = servers.New(h.here, cfg.Host)
-		h.access = access.New(h.here, cfg.Host)
+		h.access = access.NewBook(h.here, cfg.Host)
 	}
 	if cfg.parent == nil {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
@@ -177,11 +177,11 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		}
 	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
-	h.services = &services.Controller{
+	h.services = &services.managerController{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
 	}
 	h.arrivals = &arrivals.Checker{Registry: h.registry, Records: stored, Attached: h.attached}
-	h.projects = &projects.Controller{
+	h.projects = &projects.projectController{
 		Here: h.here, Registry: h.registry, Attached: h.attached, Supervise: func(e *registry.Entry) { h.follower.Supervise(e) },
 	}
 	h.follower = &follow.Follower{

@@ -25,11 +25,11 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 		exit = nil
 	}
 	if !r.Spec.Traits().OwnOutput {
-		log, err := drivers.For(r.Spec).Inspector.Log(r)
+		log, err := drivers.Driver(r.Spec).Inspector.Log(r)
 		if err != nil {
 			return err
 		}
-		return foreign.Copy(ctx, log, opts, exit, w)
+		return foreign.CopyForeign(ctx, log, opts, exit, w)
 	}
 	return output.Copy(ctx, name, h.here.Store.Output(name), opts, exit, w)
 }

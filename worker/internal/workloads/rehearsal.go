@@ -99,7 +99,7 @@ func (h *Host) addMember(ctx context.Context, re *rehearsal, index int, member w
 	_ = pidns.RemoveStale(slices.Collect(maps.Values(copies)), dir.NotedPids(m), nil) // as a recovery does; the start shows whether one is in the way
 	ports, err := dir.Ports(m)
 	maps.Copy(re.layout.Volumes, copies)
-	re.layout.Links = append(re.layout.Links, links.Lacking(m.Links, m.Spec)...)
+	re.layout.Links = append(re.layout.Links, links.LackingLinks(m.Links, m.Spec)...)
 	accounts := attached.SavedAccounts(m.Attached)
 	writeUnit := func(view string) { supervisor.Systemd(m.Unit).WriteOwnFilesInto(view, m.Setup.UnitFiles) }
 	re.writes = append(re.writes, func(view string) { accounts.WriteInto(view) }, writeLocal, attached.StartFiles(m.Attached).WriteInto, writeUnit)

@@ -26,7 +26,7 @@ import (
 	"drover/worker/internal/workloads/capture"
 )
 
-// watching is a Tracking by the wp tracker.
+// watching is a PointTracking by the wp tracker.
 func watching(_ context.Context, _ string, source tree.SourceTree) (track.Tracker, error) {
 	return track.NewWP(source.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
 }

@@ -26,7 +26,7 @@ const managersWithin = 5 * time.Second
 
 // Unmanaged lists the services and containers that run on this host and are not drover's workloads.
 func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error) {
-	host := unmanaged.Host{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
+	host := unmanaged.hostSurvey{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
 	ours := []string{string(cgroup.For(h.here.Mount, ""))}
 	note := func() {
 		for _, r := range h.here.Store.All() {
@@ -43,11 +43,11 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 		return slices.ContainsFunc(ours, func(top string) bool { return mounts.Below(top, filepath.Join(h.here.Mount, group)) })
 	}
 	note()
-	if host.Processes, err = unmanaged.Processes(managed); err != nil {
+	if host.Processes, err = unmanaged.unmanagedProcesses(managed); err != nil {
 		return nil, err
 	}
 	note() // a workload may have arrived meanwhile
-	host.Processes = slices.DeleteFunc(host.Processes, func(p unmanaged.Process) bool { return managed(p.Cgroup) })
+	host.Processes = slices.DeleteFunc(host.Processes, func(p unmanaged.unmanagedProcess) bool { return managed(p.Cgroup) })
 
 	ctx, cancel := context.WithTimeout(ctx, managersWithin)
 	defer cancel()
@@ -57,8 +57,8 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 		}
 	}
 	host.Containers = map[string]string{}
-	for _, m := range managers.All() {
-		if m.CgroupMark == "" || !slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool {
+	for _, m := range managers.Managers() {
+		if m.CgroupMark == "" || !slices.ContainsFunc(host.Processes, func(p unmanaged.unmanagedProcess) bool {
 			return strings.Contains(p.Cgroup, m.CgroupMark) && container.IDIn(p.Cgroup) != "" && p.Monitors == ""
 		}) {
 			continue
@@ -73,6 +73,6 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 
 // Locate returns the status that the running tree of spec would have if it were adopted. It changes nothing.
 func (h *Host) Locate(ctx context.Context, spec workload.Spec) (workload.Status, error) {
-	t, err := drivers.For(spec).Lifecycle.Locate(ctx, h.here, spec)
+	t, err := drivers.Driver(spec).Lifecycle.Locate(ctx, h.here, spec)
 	return workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: t.Pid, Cgroup: t.Cgroup}, err
 }

@@ -180,7 +180,7 @@ func (h hop) handOver(ctx context.Context, a pods.Arrival) error {
 // the stopover needs a third node.
 func (h hop) createAnchor(ctx context.Context) error {
 	for _, ns := range []string{h.Old.Namespace, h.Namespace} {
-		switch err := h.Kube.Create(ctx, kapi.In(ns, "pods"), pods.NewAnchor(h.Old)); {
+		switch err := h.Kube.Create(ctx, kapi.InNamespace(ns, "pods"), pods.NewAnchor(h.Old)); {
 		case apierrors.IsAlreadyExists(err):
 			return nil
 		case !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err):
@@ -200,7 +200,7 @@ func (h hop) checkGuard(ctx context.Context, a pods.Arrival) error {
 	} else if other.Name == "" {
 		return nil
 	}
-	if err := h.Kube.Try(ctx, kapi.In(h.New.Namespace, "pods"), other); err == nil || !strings.Contains(err.Error(), "drover has reserved this") {
+	if err := h.Kube.Try(ctx, kapi.InNamespace(h.New.Namespace, "pods"), other); err == nil || !strings.Contains(err.Error(), "drover has reserved this") {
 		return errs.New(errs.Conflict, "the policy drover-guard does not reserve its place (%v): apply drover-kube's manifest", err)
 	}
 	return nil
@@ -237,5 +237,5 @@ func (h hop) letGo(ctx context.Context, p *core.Pod) error {
 	if p == nil {
 		return nil
 	}
-	return kapi.IgnoreMissing(h.Kube.Mark(ctx, p, pods.Marks("", nil)))
+	return kapi.ignoreMissing(h.Kube.Mark(ctx, p, pods.Marks("", nil)))
 }

@@ -13,20 +13,20 @@ import (
 	"drover/cmd/drover-kube/internal/kapi"
 )
 
-// Name is the name of the controller's Service, Secret, Lease and webhook configuration.
-const Name = "drover-kube"
+// name is the name of the controller's Service, Secret, Lease and webhook configuration.
+const name = "drover-kube"
 
 // certificate returns the webhook's TLS certificate, once the Secret has it and the API server trusts it.
 func (c *Controller) certificate(ctx context.Context) (*tls.Certificate, error) {
 	const key = "certificates"
-	path := kapi.In(c.Namespace, "secrets", Name)
-	secret, err := kapi.Get[core.Secret](ctx, c.Kube, path)
+	path := kapi.InNamespace(c.Namespace, "secrets", name)
+	secret, err := kapi.GetObject[core.Secret](ctx, c.Kube, path)
 	if err != nil {
 		return nil, err
 	}
-	var all []certs.Pair
+	var all []certs.certPair
 	_ = json.Unmarshal(secret.Data[key], &all) // at first it has none
-	all, served, err := certs.Renewed(all, Name+"."+c.Namespace+".svc", time.Now(), c.CertificateLife)
+	all, served, err := certs.renewedCerts(all, name+"."+c.Namespace+".svc", time.Now(), c.CertificateLife)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +48,8 @@ func (c *Controller) certificate(ctx context.Context) (*tls.Certificate, error) 
 
 // trust gives the API server the certificates by which it knows the webhook.
 func (c *Controller) trust(ctx context.Context, bundle []byte) error {
-	const path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/" + Name
-	has, err := kapi.Get[struct {
+	const path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/" + name
+	has, err := kapi.GetObject[struct {
 		Webhooks []struct {
 			Name         string
 			ClientConfig struct{ CABundle []byte }

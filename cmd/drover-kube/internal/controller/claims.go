@@ -20,13 +20,13 @@ import (
 const volumesPath, claimsPath = "/api/v1/persistentvolumes", "/api/v1/" + kapi.Claims
 
 func (c *Controller) findClaim(ctx context.Context, namespace, name string) (*claims.Claim, error) {
-	return kapi.Find[claims.Claim](ctx, c.Kube, kapi.In(namespace, kapi.Claims, name))
+	return kapi.FindObject[claims.Claim](ctx, c.Kube, kapi.InNamespace(namespace, kapi.Claims, name))
 }
 
 // volumeOf returns the named volume if it is or was bound to the claim with that UID, and else nil.
 func (c *Controller) volumeOf(ctx context.Context, name string, claim types.UID) (v *core.PersistentVolume, err error) {
 	if name != "" {
-		v, err = kapi.Find[core.PersistentVolume](ctx, c.Kube, volumesPath+"/"+name)
+		v, err = kapi.FindObject[core.PersistentVolume](ctx, c.Kube, volumesPath+"/"+name)
 	}
 	if v == nil || v.Spec.ClaimRef == nil || v.Spec.ClaimRef.UID != claim {
 		return nil, err
@@ -51,7 +51,7 @@ func (c *Controller) retain(ctx context.Context, claim *claims.Claim) error {
 }
 
 func (c *Controller) podsIn(ctx context.Context, namespace string) ([]core.Pod, error) {
-	list, err := kapi.Get[core.PodList](ctx, c.Kube, kapi.In(namespace, "pods"))
+	list, err := kapi.GetObject[core.PodList](ctx, c.Kube, kapi.InNamespace(namespace, "pods"))
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *Controller) claimEvent(ctx context.Context, claim *claims.Claim, kind, 
 // tendClaims takes the steps of claims.Family.Next until ctx ends.
 func (c *Controller) tendClaims(ctx context.Context) {
 	for warned := map[types.UID]bool{}; wait.Sleep(ctx, time.Second); {
-		list, err := kapi.Get[core.PersistentVolumeClaimList](ctx, c.Kube, claimsPath, "labelSelector", claims.Label)
+		list, err := kapi.GetObject[core.PersistentVolumeClaimList](ctx, c.Kube, claimsPath, "labelSelector", claims.Label)
 		if err != nil {
 			c.failed(ctx, "list the claims that move", err)
 			continue
@@ -94,7 +94,7 @@ func (c *Controller) tendClaims(ctx context.Context) {
 // tend takes one step for the claims that stand for the named one. An error of the kind Conflict may need a person.
 func (c *Controller) tend(ctx context.Context, name types.NamespacedName, marked []*claims.Claim) error {
 	f := claims.Family{Now: time.Now(), Marked: marked}
-	ns, err := kapi.Get[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+name.Namespace)
+	ns, err := kapi.GetObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+name.Namespace)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (c *Controller) tend(ctx context.Context, name types.NamespacedName, marked
 	case claims.Retire:
 		return c.retire(ctx, step.Claim, f.Named)
 	case claims.Create:
-		return c.Kube.Create(ctx, kapi.In(name.Namespace, kapi.Claims), step.Claim)
+		return c.Kube.Create(ctx, kapi.InNamespace(name.Namespace, kapi.Claims), step.Claim)
 	case claims.Bind:
 		ref := kapi.Object{"name": step.Claim.Name, "uid": step.Claim.UID, "resourceVersion": nil}
 		for _, holder := range marked {
@@ -138,7 +138,7 @@ func (c *Controller) discard(ctx context.Context, claim *claims.Claim) error {
 	if claim.DeletionTimestamp == nil {
 		return c.Kube.DeleteClaim(ctx, claim)
 	}
-	return kapi.IgnoreMissing(c.Kube.Mark(ctx, claim, kapi.Object{"$deleteFromPrimitiveList/finalizers": []string{claims.InUse}}))
+	return kapi.ignoreMissing(c.Kube.Mark(ctx, claim, kapi.Object{"$deleteFromPrimitiveList/finalizers": []string{claims.InUse}}))
 }
 
 // abandon deletes a claim onto which no pod has moved. Its volume stays if the pod has run on it for a moment.

@@ -30,10 +30,10 @@ import (
 
 // Controller is one instance of drover-kube's controller.
 type Controller struct {
-	Kube   kapi.Client
+	Kube   kapi.KubeClient
 	Drover *client.Finder
 	Log    *slog.Logger
-	// Namespace has its lease and its certificate, and Name tells it from the other instances.
+	// Namespace has its lease and its certificate, and name tells it from the other instances.
 	Namespace, Name string
 	Listen          string        // of the webhook
 	Parallel        int           // how many pods move at once
@@ -78,7 +78,7 @@ func (c *Controller) lead(ctx context.Context) {
 		c.mu.Lock()
 		busy := maps.Clone(c.busy) // before the list, which then has what the others' steps have changed
 		c.mu.Unlock()
-		list, err := kapi.Get[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel)
+		list, err := kapi.GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel)
 		if err != nil {
 			c.failed(ctx, "list the pods that move", err)
 			continue
@@ -192,7 +192,7 @@ func (c *Controller) step(ctx context.Context, v decide.View) (urgent bool, _ er
 	if err != nil {
 		return false, err
 	}
-	a := decide.Next(h.View)
+	a := decide.next(h.View)
 	if a.Kind == decide.Wait && a.Why == "" && h.underWay.ID != "" {
 		c.turns.force(h.pod()) // another instance may have begun it
 		return h.awaitChange(ctx), nil

@@ -53,7 +53,7 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 		if err := h.createClaims(ctx, next); err != nil {
 			return err
 		}
-		return h.Kube.Create(ctx, kapi.In(h.Old.Namespace, "pods"), next)
+		return h.Kube.Create(ctx, kapi.InNamespace(h.Old.Namespace, "pods"), next)
 	})
 	if err != nil {
 		return h.notCreated(ctx, m, err)
@@ -68,7 +68,7 @@ func (h hop) notCreated(ctx context.Context, m pods.Move, err error) error {
 	switch waited := h.Now.Sub(m.Since); {
 	case taken && waited < sweepEvery: // the last one of that name is still being deleted
 		return nil
-	case strings.Contains(err.Error(), "exceeded quota") && waited < decide.NodeWithin && h.othersArrive(ctx):
+	case strings.Contains(err.Error(), "exceeded quota") && waited < decide.nodeWithin && h.othersArrive(ctx):
 		return h.act(ctx, decide.Action{Kind: decide.Wait, Usual: true, Why: "it waits until other moves have left room in the namespace's quota"})
 	case taken, apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		return h.act(ctx, decide.Refused(h.View, pods.ByReplacement, "its replacement is refused: "+err.Error()))
@@ -78,7 +78,7 @@ func (h hop) notCreated(ctx context.Context, m pods.Move, err error) error {
 
 // othersArrive reports whether the namespace has replacements, or may.
 func (h hop) othersArrive(ctx context.Context) bool {
-	list, err := kapi.Get[core.PodList](ctx, h.Kube, kapi.In(h.Old.Namespace, "pods"), "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
+	list, err := kapi.GetObject[core.PodList](ctx, h.Kube, kapi.InNamespace(h.Old.Namespace, "pods"), "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
 	return err != nil || len(list.Items) > 0
 }
 

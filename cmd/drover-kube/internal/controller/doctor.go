@@ -19,7 +19,7 @@ import (
 // examine answers `kubectl drover doctor`, in an annotation.
 func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	m := pods.Read[pods.Move](p, pods.MoveNote)
-	ns, err := kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
+	ns, err := kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
 	if err != nil {
 		return err
 	}
@@ -41,8 +41,8 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	if found = found[:min(len(found), most)]; moves {
 		found = append(found, forecast(p, ns, m)...)
 	}
-	if p, err = kapi.Get[core.Pod](ctx, c.Kube, kapi.Path(p)); err != nil || pods.RoleOf(p) != pods.Examined {
-		return kapi.IgnoreMissing(err)
+	if p, err = kapi.GetObject[core.Pod](ctx, c.Kube, kapi.ObjectPath(p)); err != nil || pods.RoleOf(p) != pods.Examined {
+		return kapi.ignoreMissing(err)
 	}
 	return c.Kube.Mark(ctx, p, pods.Marks("", notes{pods.FindingsNote: found, pods.MoveNote: nil}))
 }

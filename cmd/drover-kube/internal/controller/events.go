@@ -34,7 +34,7 @@ func (c *Controller) event(ctx context.Context, p *core.Pod, kind, reason, messa
 func (c *Controller) emit(ctx context.Context, to core.ObjectReference, kind, reason, message string) {
 	now := meta.Now()
 	to.APIVersion = "v1"
-	err := c.Kube.Create(ctx, kapi.In(to.Namespace, "events"), core.Event{
+	err := c.Kube.Create(ctx, kapi.InNamespace(to.Namespace, "events"), core.Event{
 		Name:           fmt.Sprintf("%.200s.%x", to.Name, now.UnixNano()),
 		InvolvedObject: to,
 		Type:           kind, Reason: reason, Message: message, Source: core.EventSource{Component: "drover"}, FirstTimestamp: now, LastTimestamp: now, Count: 1,

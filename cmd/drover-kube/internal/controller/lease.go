@@ -17,7 +17,7 @@ const leaseTime, renewEvery = 6 * time.Second, 2 * time.Second
 
 // leaseName changes when the steps need other policies, or leave marks that older releases would misread. The manifest
 // grants only its own release's lease.
-const leaseName = Name + "-3"
+const leaseName = name + "-3"
 
 // whileLeading runs lead whenever this instance has the lease, until ctx ends.
 func (c *Controller) whileLeading(ctx context.Context, lead func(context.Context)) {
@@ -50,7 +50,7 @@ type lease struct {
 // renew takes or keeps the lease, and reports whether this instance has it.
 func (l *lease) renew(ctx context.Context, c *Controller) bool {
 	path := "/apis/coordination.k8s.io/v1/namespaces/" + c.Namespace + "/leases/" + leaseName
-	now, err := kapi.Get[coordination.Lease](ctx, c.Kube, path)
+	now, err := kapi.GetObject[coordination.Lease](ctx, c.Kube, path)
 	if c.outdated.Store(apierrors.IsForbidden(err)); err != nil {
 		c.failed(ctx, "read the lease", err)
 		return false

@@ -20,7 +20,7 @@ func hostOf(node string) string {
 }
 
 func (c *Controller) nodes(ctx context.Context) ([]core.Node, error) {
-	list, err := kapi.Get[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
+	list, err := kapi.GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
 	if err != nil {
 		return nil, err
 	}
@@ -72,9 +72,9 @@ func hasTaint(n *core.Node, keys ...string) bool {
 
 // place returns decide.View.Place.
 func (h hop) place(ctx context.Context) (p decide.Place, err error) {
-	slow := h.Now.Sub(h.New.CreationTimestamp.Time) > decide.Slow
+	slow := h.Now.Sub(h.New.CreationTimestamp.Time) > decide.slow
 	if slow {
-		events, err := kapi.Get[core.EventList](ctx, h.Kube, kapi.In(h.New.Namespace, "events"), "fieldSelector", "involvedObject.uid="+string(h.New.UID))
+		events, err := kapi.GetObject[core.EventList](ctx, h.Kube, kapi.InNamespace(h.New.Namespace, "events"), "fieldSelector", "involvedObject.uid="+string(h.New.UID))
 		if err != nil {
 			return p, err
 		}
@@ -95,7 +95,7 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 		})
 		return p, err
 	case h.New.Spec.NodeName != "" && (slow || pods.NotRunning(h.New) == ""):
-		node, err := kapi.Find[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.New.Spec.NodeName)
+		node, err := kapi.FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.New.Spec.NodeName)
 		if node == nil {
 			return decide.Place{Unfit: "is gone"}, err
 		}
@@ -111,5 +111,5 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 }
 
 func (h hop) isYoung(n *core.Node) bool {
-	return h.Now.Sub(n.CreationTimestamp.Time) < decide.NodeWithin
+	return h.Now.Sub(n.CreationTimestamp.Time) < decide.nodeWithin
 }

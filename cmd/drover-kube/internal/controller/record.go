@@ -128,11 +128,11 @@ func (c *Controller) sweep(ctx context.Context) error {
 	if all = slices.DeleteFunc(all, func(w api.Workload) bool { return w.Spec.Pod == nil || w.Migration != "" }); err != nil || len(all) == 0 {
 		return err
 	}
-	marked, err := kapi.Get[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
+	marked, err := kapi.GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
 	if err != nil {
 		return err
 	}
-	nodes, err := kapi.Get[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
+	nodes, err := kapi.GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (c *Controller) isScaledToZero(ctx context.Context, namespace string, r pod
 			Replicas int `json:"replicas"`
 		} `json:"spec"`
 	}
-	set, err := kapi.Find[replicaSet](ctx, c.Kube, "/apis/apps/v1/namespaces/"+namespace+"/replicasets/"+r.ReplicaSet())
+	set, err := kapi.FindObject[replicaSet](ctx, c.Kube, "/apis/apps/v1/namespaces/"+namespace+"/replicasets/"+r.ReplicaSet())
 	return err == nil && (set == nil || set.Spec.Replicas == 0), err
 }
 

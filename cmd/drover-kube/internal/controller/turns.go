@@ -103,7 +103,7 @@ func (h hop) awaitTurn(ctx context.Context) (has bool, _ error) {
 
 // budgets returns the disruption budgets that cover a pod.
 func (c *Controller) budgets(ctx context.Context, p *core.Pod) ([]policy.PodDisruptionBudget, error) {
-	list, err := kapi.Get[policy.PodDisruptionBudgetList](ctx, c.Kube, "/apis/policy/v1/namespaces/"+p.Namespace+"/poddisruptionbudgets")
+	list, err := kapi.GetObject[policy.PodDisruptionBudgetList](ctx, c.Kube, "/apis/policy/v1/namespaces/"+p.Namespace+"/poddisruptionbudgets")
 	if err != nil {
 		return nil, err
 	}

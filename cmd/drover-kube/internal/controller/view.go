@@ -34,7 +34,7 @@ func (h hop) key() string { return pods.Key(h.pod()) }
 // completeView adds what the next decision needs from drover and Kubernetes to a view.
 func (c *Controller) completeView(ctx context.Context, v decide.View) (h hop, err error) {
 	h = hop{Controller: c, View: v}
-	if h.ns, err = kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+h.pod().Namespace); err != nil {
+	if h.ns, err = kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+h.pod().Namespace); err != nil {
 		return h, err
 	}
 	h.NamespaceEnds, h.Turn = h.ns != nil && h.ns.DeletionTimestamp != nil, c.turns.since(h.key())
@@ -69,7 +69,7 @@ func (h hop) checked(ctx context.Context) (_ hop, err error) {
 	if h.Refusals, h.copied, err = h.checkPod(ctx, h.Old, h.ns); err != nil || h.Old.Spec.NodeName == "" {
 		return h, err
 	}
-	node, err := kapi.Find[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.Old.Spec.NodeName)
+	node, err := kapi.FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.Old.Spec.NodeName)
 	h.NodeGone = node == nil || hasTaint(node, core.TaintNodeOutOfService)
 	return h, err
 }

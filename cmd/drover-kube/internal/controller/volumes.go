@@ -71,12 +71,12 @@ func (c *Controller) checkClaims(ctx context.Context, p *core.Pod, copied []clai
 	for _, m := range copied {
 		in.Class = nil
 		if name := m.Claim.Spec.StorageClassName; name != nil && *name != "" {
-			if in.Class, err = kapi.Find[storage.StorageClass](ctx, c.Kube, "/apis/storage.k8s.io/v1/storageclasses/"+*name); err != nil {
+			if in.Class, err = kapi.FindObject[storage.StorageClass](ctx, c.Kube, "/apis/storage.k8s.io/v1/storageclasses/"+*name); err != nil {
 				return nil, err
 			}
 		}
 		if claims.IsStatic(in.Class) {
-			list, err := kapi.Get[core.PersistentVolumeList](ctx, c.Kube, volumesPath)
+			list, err := kapi.GetObject[core.PersistentVolumeList](ctx, c.Kube, volumesPath)
 			if err != nil {
 				return nil, err
 			}
@@ -124,7 +124,7 @@ func (h hop) createClaims(ctx context.Context, next *core.Pod) error {
 	if len(all) == 0 {
 		return nil
 	}
-	if err := h.Kube.Try(ctx, kapi.In(next.Namespace, "pods"), next); err != nil { // a refused pod needs no volumes
+	if err := h.Kube.Try(ctx, kapi.InNamespace(next.Namespace, "pods"), next); err != nil { // a refused pod needs no volumes
 		return err
 	}
 	for i, claim := range all {
@@ -132,7 +132,7 @@ func (h hop) createClaims(ctx context.Context, next *core.Pod) error {
 		switch {
 		case err != nil:
 		case other == nil:
-			err = h.Kube.Create(ctx, kapi.In(next.Namespace, kapi.Claims), claim)
+			err = h.Kube.Create(ctx, kapi.InNamespace(next.Namespace, kapi.Claims), claim)
 		case claims.StateOf(other) == "":
 			err = cmp.Or(h.retire(ctx, h.copied[i].Claim, other), error(errs.New(errs.Conflict, "the old claim %s is still there", claim.Name)))
 		case claims.NoteOf(other).ID != claims.NoteOf(claim).ID || other.DeletionTimestamp != nil:
@@ -196,7 +196,7 @@ func (h hop) fillClaims(ctx context.Context) error {
 			}
 		}
 		other := claims.Claim{Name: n.Original.Name, Spec: c.Spec}
-		if err := h.Kube.Try(ctx, kapi.In(c.Namespace, kapi.Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
+		if err := h.Kube.Try(ctx, kapi.InNamespace(c.Namespace, kapi.Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
 			h.event(ctx, h.Old, core.EventTypeNormal, "Waiting", "it waits until the policy drover-claims guards claim "+other.Name)
 			return errs.New(errs.Conflict, "the policy drover-claims does not guard claim %s: %v", other.Name, err)
 		}

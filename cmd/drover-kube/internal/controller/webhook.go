@@ -84,8 +84,8 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 	_ = json.Unmarshal(req.Object.Raw, &asked) // it may have no options
 	e := decide.Eviction{Now: time.Now(), DryRun: req.DryRun != nil && *req.DryRun || len(asked.DeleteOptions.DryRun) > 0}
 	var failed [2]error
-	e.Pod, failed[0] = kapi.Find[core.Pod](ctx, c.Kube, kapi.In(req.Namespace, "pods", req.Name))
-	e.Namespace, failed[1] = kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+req.Namespace)
+	e.Pod, failed[0] = kapi.FindObject[core.Pod](ctx, c.Kube, kapi.InNamespace(req.Namespace, "pods", req.Name))
+	e.Namespace, failed[1] = kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+req.Namespace)
 	if err := errors.Join(failed[:]...); err != nil {
 		return a, err
 	}
@@ -97,7 +97,7 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 	if err := c.surroundings(ctx, req, &e); err != nil {
 		return a, err
 	}
-	switch a = decide.Evict(e); {
+	switch a = decide.evict(e); {
 	case a.Asked:
 		m := pods.Read[pods.Move](e.Stopover, pods.MoveNote)
 		m.Asked = e.Now
@@ -112,7 +112,7 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 
 // surroundings sets Stopover, Budget and Cordoned, where they matter.
 func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionRequest, e *decide.Eviction) error {
-	marked, err := kapi.Get[core.PodList](ctx, c.Kube, kapi.In(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
+	marked, err := kapi.GetObject[core.PodList](ctx, c.Kube, kapi.InNamespace(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionR
 	if e.Budget, err = c.budgetInUse(ctx, e.Pod, marked.Items); err != nil || e.Pod.Annotations[pods.OutcomeNote] == "" || e.Pod.Spec.NodeName == "" {
 		return err
 	}
-	node, err := kapi.Find[core.Node](ctx, c.Kube, "/api/v1/nodes/"+e.Pod.Spec.NodeName)
+	node, err := kapi.FindObject[core.Node](ctx, c.Kube, "/api/v1/nodes/"+e.Pod.Spec.NodeName)
 	e.Cordoned = node != nil && (node.Spec.Unschedulable || hasTaint(node, drainTaints...))
 	return err
 }

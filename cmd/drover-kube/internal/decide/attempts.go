@@ -16,7 +16,7 @@ const (
 	longestPause = 30 * time.Second // between attempts
 )
 
-// alone is Next for a pod without a replacement.
+// alone is next for a pod without a replacement.
 func (v View) alone() Action {
 	if !v.leaves() {
 		return Action{Kind: Wait}
@@ -44,7 +44,7 @@ func (v View) alone() Action {
 	}
 }
 
-// begin is Next when an attempt is due.
+// begin is next when an attempt is due.
 func (v View) begin(m pods.Move) Action {
 	starting, since := pods.Starting(v.Old)
 	switch state := v.Record.State; {
@@ -72,7 +72,7 @@ func (v View) lacksDrover(since time.Time) bool {
 	return min(v.Record.Failing, v.Now.Sub(since)) > noDrover
 }
 
-// ended is Next for a pod that has ended or is ending, and has no replacement.
+// ended is next for a pod that has ended or is ending, and has no replacement.
 func (v View) ended(m pods.Move) Action {
 	switch p := v.Old; {
 	case !pods.IsStopover(p):

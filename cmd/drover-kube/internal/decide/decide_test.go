@@ -28,8 +28,8 @@ func running(name, node string, role pods.Role) *core.Pod {
 	return p
 }
 
-// hop returns a view of a pod and its replacement, which waits, after changes.
-func hop(changes ...func(*View, *pods.Move, *pods.Arrival)) View {
+// decideHop returns a view of a pod and its replacement, which waits, after changes.
+func decideHop(changes ...func(*View, *pods.Move, *pods.Arrival)) View {
 	v := View{Now: now, Old: running("old", "alpha", pods.Leaving), New: running("new", "beta", pods.Arriving), Record: Record{State: NotBegun}}
 	m := pods.Move{Request: pods.Request{From: "alpha", Name: "old"}, Since: now, Next: v.New.UID}
 	a, old, next := pods.Arrival{Request: m.Request, Replaces: v.Old.UID}, v.Old, v.New
@@ -134,85 +134,85 @@ func TestEachSituationHasItsStep(t *testing.T) {
 		view View
 		want Kind
 	}{
-		"a marked pod gets a replacement":          {hop(alone), Create},
-		"one that is unfit stays":                  {hop(alone, unfit), Stay},
-		"it waits for drover":                      {hop(alone, state(Unknown)), Wait},
-		"but not for ever":                         {hop(alone, silent(2*time.Minute), later(2*time.Minute)), Stay},
-		"the wait for its turn does not count":     {hop(alone, silent(time.Second), later(time.Hour)), Wait},
-		"nor a silence before it was marked":       {hop(alone, silent(time.Hour), later(time.Second)), Wait},
-		"a refused key ends the move sooner":       {hop(alone, refused(10*time.Second), later(time.Hour)), Stay},
-		"but not at the first refusal":             {hop(alone, refused(0), later(time.Hour)), Wait},
-		"a replacement waits longer for drover":    {hop(silent(4*time.Minute), later(4*time.Minute)), Wait},
-		"and is then given up":                     {hop(silent(6*time.Minute), later(6*time.Minute)), NoteNew},
-		"but not for its age alone":                {hop(silent(time.Second), later(time.Hour)), Wait},
-		"a stopover is not given up":               {hop(oldStopsOver, alone, unfit), NoteMove},
-		"unless its node is gone":                  {hop(oldStopsOver, alone, nodeGone), DropOld},
-		"the pod learns of its replacement first":  {hop(unnoted), NoteMove},
-		"seats are awaited":                        {hop(starting), Wait},
-		"within a limit":                           {hop(starting, later(time.Hour)), NoteNew},
-		"another image is refused":                 {hop(otherImage), NoteNew},
-		"seated, it is adopted":                    {hop(), Adopt},
-		"and then moved":                           {hop(ordered, adopted), Migrate},
-		"a record that has lost it needs a person": {hop(ordered), AskPerson},
-		"so does a pod that has moved in part":     {hop(state(Split)), AskPerson},
-		"a pod leaves its Services when it pauses": {hop(state(Moving), paused), Withdraw},
-		"and not before":                           {hop(state(Moving)), Wait},
-		"but before its replacement enters them":   {hop(state(Released)), Withdraw},
-		"it returns to them after a rollback":      {hop(withdrawn, state(RolledBack)), Reinstate},
-		"or if nobody knows":                       {hop(withdrawn, ordered, state(Unknown)), Reinstate},
-		"unless a Job would see it fail":           {hop(ofJob, withdrawn, ordered, state(Unknown)), Wait},
-		"whose pod is held before it moves":        {hop(ofJob, ordered, adopted), Hold},
-		"a replacement that runs is opened":        {hop(withdrawn, state(Released)), Open},
-		"not if the pod was unready":               {hop(withdrawn, wasUnready, state(Released)), Wait},
-		"until the kubelet knows that":             {hop(withdrawn, wasUnready, newUnready, state(Released)), Open},
-		"it arrives when it is done":               {hop(withdrawn, opened, state(Done)), Arrive},
-		"also if it was about to be given up":      {hop(withdrawn, opened, failed, state(Done)), Arrive},
-		"then the old pod goes":                    {hop(ofJob, done), DropOld},
-		"which is awaited":                         {hop(ofJob, done, oldLeft), Wait},
-		"before the owner gets the new one":        {hop(ofJob, done, oldGone), Handover},
-		"and has time to see it":                   {hop(ofJob, opened, done, oldGone, owned), Wait},
-		"before it may create pods":                {hop(ofJob, opened, done, oldGone, owned, later(time.Minute)), Joined},
-		"that ends the move":                       {hop(opened, done, oldGone), Finish},
-		"or begins the next hop":                   {hop(newStopsOver, opened, done, oldGone), Continue},
-		"a pod that warms up is awaited":           {hop(alone, warmsUp), Wait},
-		"for some time":                            {hop(alone, warmsUp, later(time.Hour)), Stay},
-		"so is a replacement's readiness":          {hop(newUnready), Wait},
-		"but not a Secret that is gone":            {hop(starting, noSecret), NoteNew},
-		"a node is awaited briefly":                {hop(unschedulable, later(time.Minute)), NoteNew},
-		"and longer if one is coming":              {hop(unschedulable, coming, later(5*time.Minute)), Wait},
-		"it is asked for without names of nodes":   {hop(noRoom, avoids), NoteMove},
-		"no pod returns without its anchor":        {hop(back), NoteNew},
-		"a namespace that ends gets its pods":      {hop(namespaceEnds, done), LetGo},
-		"a stopover that is given up is evicted":   {hop(oldStopsOver, alone, givenUp), EvictOld},
-		"only while a drain asks":                  {hop(oldStopsOver, alone, givenUp, later(time.Hour)), NoteMove},
-		"and keeps its name until it has ended":    {hop(oldStopsOver, alone, oldShutsDown), Wait},
-		"a Job learns of a stopover's end":         {hop(ofJob, oldStopsOver, alone, oldEnded), Report},
-		"a rollback fails the attempt":             {hop(state(RolledBack)), NoteNew},
-		"whose workloads go first":                 {hop(failed, adopted), Release},
-		"unless their host does not answer":        {hop(failed, adopted, later(time.Minute)), NoteMove},
-		"the last attempt ends the move":           {hop(failed, lastTry), Stay},
-		"as does the lack of a node":               {hop(noRoom), Stay},
-		"the failed replacement goes last":         {hop(failed, unnoted), DropNew},
-		"an old pod that was forced away fails it": {hop(oldGone), NoteNew},
-		"but not while it moves":                   {hop(oldGone, state(Moving)), Wait},
-		"a lost replacement is tried again":        {hop(newGone, state(RolledBack)), NoteMove},
-		"unless it had the trees":                  {hop(newGone, state(Done)), DropOld},
+		"a marked pod gets a replacement":          {decideHop(alone), Create},
+		"one that is unfit stays":                  {decideHop(alone, unfit), Stay},
+		"it waits for drover":                      {decideHop(alone, state(Unknown)), Wait},
+		"but not for ever":                         {decideHop(alone, silent(2*time.Minute), later(2*time.Minute)), Stay},
+		"the wait for its turn does not count":     {decideHop(alone, silent(time.Second), later(time.Hour)), Wait},
+		"nor a silence before it was marked":       {decideHop(alone, silent(time.Hour), later(time.Second)), Wait},
+		"a refused key ends the move sooner":       {decideHop(alone, refused(10*time.Second), later(time.Hour)), Stay},
+		"but not at the first refusal":             {decideHop(alone, refused(0), later(time.Hour)), Wait},
+		"a replacement waits longer for drover":    {decideHop(silent(4*time.Minute), later(4*time.Minute)), Wait},
+		"and is then given up":                     {decideHop(silent(6*time.Minute), later(6*time.Minute)), NoteNew},
+		"but not for its age alone":                {decideHop(silent(time.Second), later(time.Hour)), Wait},
+		"a stopover is not given up":               {decideHop(oldStopsOver, alone, unfit), NoteMove},
+		"unless its node is gone":                  {decideHop(oldStopsOver, alone, nodeGone), DropOld},
+		"the pod learns of its replacement first":  {decideHop(unnoted), NoteMove},
+		"seats are awaited":                        {decideHop(starting), Wait},
+		"within a limit":                           {decideHop(starting, later(time.Hour)), NoteNew},
+		"another image is refused":                 {decideHop(otherImage), NoteNew},
+		"seated, it is adopted":                    {decideHop(), Adopt},
+		"and then moved":                           {decideHop(ordered, adopted), Migrate},
+		"a record that has lost it needs a person": {decideHop(ordered), AskPerson},
+		"so does a pod that has moved in part":     {decideHop(state(Split)), AskPerson},
+		"a pod leaves its Services when it pauses": {decideHop(state(Moving), paused), Withdraw},
+		"and not before":                           {decideHop(state(Moving)), Wait},
+		"but before its replacement enters them":   {decideHop(state(Released)), Withdraw},
+		"it returns to them after a rollback":      {decideHop(withdrawn, state(RolledBack)), Reinstate},
+		"or if nobody knows":                       {decideHop(withdrawn, ordered, state(Unknown)), Reinstate},
+		"unless a Job would see it fail":           {decideHop(ofJob, withdrawn, ordered, state(Unknown)), Wait},
+		"whose pod is held before it moves":        {decideHop(ofJob, ordered, adopted), Hold},
+		"a replacement that runs is opened":        {decideHop(withdrawn, state(Released)), Open},
+		"not if the pod was unready":               {decideHop(withdrawn, wasUnready, state(Released)), Wait},
+		"until the kubelet knows that":             {decideHop(withdrawn, wasUnready, newUnready, state(Released)), Open},
+		"it arrives when it is done":               {decideHop(withdrawn, opened, state(Done)), Arrive},
+		"also if it was about to be given up":      {decideHop(withdrawn, opened, failed, state(Done)), Arrive},
+		"then the old pod goes":                    {decideHop(ofJob, done), DropOld},
+		"which is awaited":                         {decideHop(ofJob, done, oldLeft), Wait},
+		"before the owner gets the new one":        {decideHop(ofJob, done, oldGone), Handover},
+		"and has time to see it":                   {decideHop(ofJob, opened, done, oldGone, owned), Wait},
+		"before it may create pods":                {decideHop(ofJob, opened, done, oldGone, owned, later(time.Minute)), Joined},
+		"that ends the move":                       {decideHop(opened, done, oldGone), Finish},
+		"or begins the next hop":                   {decideHop(newStopsOver, opened, done, oldGone), Continue},
+		"a pod that warms up is awaited":           {decideHop(alone, warmsUp), Wait},
+		"for some time":                            {decideHop(alone, warmsUp, later(time.Hour)), Stay},
+		"so is a replacement's readiness":          {decideHop(newUnready), Wait},
+		"but not a Secret that is gone":            {decideHop(starting, noSecret), NoteNew},
+		"a node is awaited briefly":                {decideHop(unschedulable, later(time.Minute)), NoteNew},
+		"and longer if one is coming":              {decideHop(unschedulable, coming, later(5*time.Minute)), Wait},
+		"it is asked for without names of nodes":   {decideHop(noRoom, avoids), NoteMove},
+		"no pod returns without its anchor":        {decideHop(back), NoteNew},
+		"a namespace that ends gets its pods":      {decideHop(namespaceEnds, done), LetGo},
+		"a stopover that is given up is evicted":   {decideHop(oldStopsOver, alone, givenUp), EvictOld},
+		"only while a drain asks":                  {decideHop(oldStopsOver, alone, givenUp, later(time.Hour)), NoteMove},
+		"and keeps its name until it has ended":    {decideHop(oldStopsOver, alone, oldShutsDown), Wait},
+		"a Job learns of a stopover's end":         {decideHop(ofJob, oldStopsOver, alone, oldEnded), Report},
+		"a rollback fails the attempt":             {decideHop(state(RolledBack)), NoteNew},
+		"whose workloads go first":                 {decideHop(failed, adopted), Release},
+		"unless their host does not answer":        {decideHop(failed, adopted, later(time.Minute)), NoteMove},
+		"the last attempt ends the move":           {decideHop(failed, lastTry), Stay},
+		"as does the lack of a node":               {decideHop(noRoom), Stay},
+		"the failed replacement goes last":         {decideHop(failed, unnoted), DropNew},
+		"an old pod that was forced away fails it": {decideHop(oldGone), NoteNew},
+		"but not while it moves":                   {decideHop(oldGone, state(Moving)), Wait},
+		"a lost replacement is tried again":        {decideHop(newGone, state(RolledBack)), NoteMove},
+		"unless it had the trees":                  {decideHop(newGone, state(Done)), DropOld},
 	} {
-		if got := Next(c.view); got.Kind != c.want {
+		if got := next(c.view); got.Kind != c.want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }
 
 func TestAStopoverGoesByItsFirstNodeIfNoOtherTakesThePod(t *testing.T) {
-	if a := Next(hop(oldStopsOver, anchored, noRoom)); !a.Move.Back || a.Move.Next != "" {
+	if a := next(decideHop(oldStopsOver, anchored, noRoom)); !a.Move.Back || a.Move.Next != "" {
 		t.Errorf("%+v", a)
 	}
-	if a := Next(hop(oldStopsOver, noRoom)); a.Move.Back {
+	if a := next(decideHop(oldStopsOver, noRoom)); a.Move.Back {
 		t.Errorf("without an anchor: %+v", a)
 	}
 	home := func(v *View, _ *pods.Move, _ *pods.Arrival) { v.Old.Spec.NodeName = "alpha" }
-	if a := Next(hop(oldStopsOver, anchored, home, noRoom, lastTry)); a.Kind != NoteMove || a.Move.Back {
+	if a := next(decideHop(oldStopsOver, anchored, home, noRoom, lastTry)); a.Kind != NoteMove || a.Move.Back {
 		t.Errorf("from there: %+v", a)
 	}
 }
@@ -227,8 +227,8 @@ func TestNoPodIsGivenUpWhileItMayHaveTheTrees(t *testing.T) {
 		s := State(rapid.IntRange(int(Unknown), int(Split)).Draw(t, "state"))
 		changes := append(rapid.SliceOf(rapid.SampledFrom(all)).Draw(t, "changes"), state(s))
 		changes = append(changes, rapid.SampledFrom([]change{state(s), oldGone, newGone}).Draw(t, "gone"))
-		v := hop(changes...)
-		got := Next(v).Kind
+		v := decideHop(changes...)
+		got := next(v).Kind
 		if slices.Contains([]Kind{DropOld, Arrive, Handover, Finish, Continue}, got) && s != Done && (s != Split || v.New != nil) {
 			t.Fatalf("%s in the state %d", got, s)
 		}
@@ -288,7 +288,7 @@ func TestEvictions(t *testing.T) {
 		"the API server answers for nothing": {Eviction{}, 0, false},
 	} {
 		c.Now = now
-		if got := Evict(c.Eviction); got.Code != c.code || got.Begin != c.begin {
+		if got := evict(c.Eviction); got.Code != c.code || got.Begin != c.begin {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -296,13 +296,13 @@ func TestEvictions(t *testing.T) {
 
 func TestARollbackKeepsANewVolumeWithSomebodyElsesFiles(t *testing.T) {
 	for _, occupied := range []bool{false, true} {
-		v := hop(state(RolledBack))
+		v := decideHop(state(RolledBack))
 		v.Record.Occupied = occupied
-		noted := Next(v).Arrival.Failure
+		noted := next(v).Arrival.Failure
 
 		// The old pod has forgotten the replacement by now.
-		v = hop(state(RolledBack), unnoted, func(_ *View, _ *pods.Move, a *pods.Arrival) { a.Failure = noted })
-		if got := Next(v); got.Kind != DropNew || got.Occupied != occupied {
+		v = decideHop(state(RolledBack), unnoted, func(_ *View, _ *pods.Move, a *pods.Arrival) { a.Failure = noted })
+		if got := next(v); got.Kind != DropNew || got.Occupied != occupied {
 			t.Errorf("with occupied = %t, the step is %+v", occupied, got)
 		}
 	}

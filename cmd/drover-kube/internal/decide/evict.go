@@ -35,8 +35,8 @@ const remembered = time.Minute
 
 var moving = Answer{Code: http.StatusTooManyRequests, Why: "drover is moving this pod"}
 
-// Evict answers an eviction. 429 has a client try again, and `kubectl drain` takes 404 for success.
-func Evict(e Eviction) Answer {
+// evict answers an eviction. 429 has a client try again, and `kubectl drain` takes 404 for success.
+func evict(e Eviction) Answer {
 	if e.Stopover != nil {
 		return e.ofStopover()
 	}

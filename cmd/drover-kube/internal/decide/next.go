@@ -1,5 +1,5 @@
 // Package decide chooses what drover-kube does, from what the pods and drover's record say. It does no I/O, and remembers
-// nothing. Next takes a move one step further, and Evict answers an eviction. Package pods defines hop and stopover.
+// nothing. Next takes a move one step further, and evict answers an eviction. Package pods defines hop and stopover.
 //
 // Two rules keep one copy. A replacement runs nothing until the record has given it the trees. And neither pod is deleted
 // before the record has said that the other one has them.
@@ -118,8 +118,8 @@ const (
 	ownerSeesWithin    = 3 * time.Second
 )
 
-// Next returns the step that a hop needs.
-func Next(v View) Action {
+// next returns the step that a hop needs.
+func next(v View) Action {
 	state := v.Record.State
 	underWay := state == Moving || state == Released
 	switch {
@@ -174,7 +174,7 @@ func (v View) resumed() bool {
 	return v.Record.State == RolledBack
 }
 
-// follow is Next from the migration's beginning to its end. The old pod leaves its Services before the new one enters
+// follow is next from the migration's beginning to its end. The old pod leaves its Services before the new one enters
 // them, so that no budget counts both.
 func (v View) follow(a pods.Arrival) Action {
 	runs := v.Record.State != Moving
@@ -200,7 +200,7 @@ func (v View) opens(a pods.Arrival) bool {
 	return !pods.IsOpen(v.New) && !pods.HasEnded(v.New) && (!a.Unready || probed)
 }
 
-// arrived is Next for a replacement that is the only copy.
+// arrived is next for a replacement that is the only copy.
 func (v View) arrived(a pods.Arrival) Action {
 	stopover, joins := pods.IsStopover(v.New), v.New.Annotations[pods.JoinsNote] != ""
 	switch {

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// Slow is the age from which a replacement that does not run yet needs an explanation.
-	Slow = 20 * time.Second
-	// NodeWithin is how long a new node may take to come, and then to be set up.
-	NodeWithin = 10 * time.Minute
+	// slow is the age from which a replacement that does not run yet needs an explanation.
+	slow = 20 * time.Second
+	// nodeWithin is how long a new node may take to come, and then to be set up.
+	nodeWithin = 10 * time.Minute
 	// noPlace is the time that an autoscaler gets to notice a replacement. They scan every ten seconds.
 	noPlace      = 30 * time.Second
 	volumeWithin = 2 * time.Minute
 )
 
-// prepare is Next until the migration is admitted.
+// prepare is next until the migration is admitted.
 func (v View) prepare(a pods.Arrival) Action {
 	if !v.leaves() || pods.HasEnded(v.Old) {
 		return Failed(v, pods.ByEnd, "the pod that it replaces has ended")
@@ -61,12 +61,12 @@ func (v View) prepare(a pods.Arrival) Action {
 	return Action{Kind: Migrate, Arrival: a}
 }
 
-// unscheduled is Next for a replacement without a node.
+// unscheduled is next for a replacement without a node.
 func (v View) unscheduled(m pods.Move) Action {
 	scheduled, age, limit := pods.Condition(v.New, core.PodScheduled), v.Now.Sub(v.New.CreationTimestamp.Time), noPlace
 	refused := scheduled.Reason == core.PodReasonUnschedulable
 	switch {
-	case !refused && age < Slow:
+	case !refused && age < slow:
 		return Action{Kind: Wait}
 	case !refused || v.New.Status.NominatedNodeName != "":
 		limit = placeholdersWithin
@@ -75,7 +75,7 @@ func (v View) unscheduled(m pods.Move) Action {
 	case v.MayReturn() || v.mayWiden(m):
 		limit = time.Second
 	case v.Place.Coming && !m.Back && m.Target() == "", m.Stuck && !v.isAsked(m):
-		limit = NodeWithin
+		limit = nodeWithin
 	}
 	why := cmp.Or(scheduled.Message, "the scheduler has not placed it, or its volumes are not ready")
 	if age > limit {
@@ -97,14 +97,14 @@ func (v View) awaitPlaceholders() (_ Action, waits bool) {
 		return Failed(v, pods.ByReplacement, "node "+node+" "+v.Place.Unfit), true
 	case !runs && (age > placeholdersWithin+probes || lacksObject(v.Place.Event)):
 		return Failed(v, pods.ByReplacement, why), true
-	case !runs && age > Slow:
+	case !runs && age > slow:
 		return Action{Kind: Wait, Usual: true, Why: why}, true
 	case !runs:
 		return Action{Kind: Wait}, true
 	}
 	ran := v.Now.Sub(pods.Status(v.New, v.New.Spec.Containers[0].Name).State.Running.StartedAt.Time)
 	switch {
-	case pods.Is(v.New, core.ContainersReady) || ran > probes+Slow: // a probe may ask something that no placeholder answers
+	case pods.Is(v.New, core.ContainersReady) || ran > probes+slow: // a probe may ask something that no placeholder answers
 		return Action{}, false
 	case ran > 5*time.Second:
 		return Action{Kind: Wait, Usual: true, Why: "it runs on until the delays of its probes have passed on " + node}, true

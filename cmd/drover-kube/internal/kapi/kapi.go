@@ -16,25 +16,25 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// Client is a connection to an API server. Objects are named by their paths.
-type Client struct{ rest *rest.RESTClient }
+// KubeClient is a connection to an API server. Objects are named by their paths.
+type KubeClient struct{ rest *rest.RESTClient }
 
 const requestTimeout = 10 * time.Second
 
-// New returns a Client.
-func New(cfg *rest.Config) (Client, error) {
+// NewKubeClient returns a KubeClient.
+func NewKubeClient(cfg *rest.Config) (KubeClient, error) {
 	scheme, own := runtime.NewScheme(), rest.CopyConfig(cfg)
 	if err := core.AddToScheme(scheme); err != nil {
-		return Client{}, err
+		return KubeClient{}, err
 	}
 	own.GroupVersion, own.NegotiatedSerializer = &core.SchemeGroupVersion, serializer.NewCodecFactory(scheme).WithoutConversion()
 	own.QPS, own.Burst, own.UserAgent, own.WarningHandler = 100, 200, "drover-kube", rest.NoWarnings{}
 	c, err := rest.RESTClientFor(own)
-	return Client{c}, err
+	return KubeClient{c}, err
 }
 
-// In returns the path of a namespace's objects of a kind, or of the one with a name.
-func In(namespace, kind string, name ...string) string {
+// InNamespace returns the path of a namespace's objects of a kind, or of the one with a name.
+func InNamespace(namespace, kind string, name ...string) string {
 	path := "/api/v1/namespaces/" + namespace + "/" + kind
 	for _, part := range name {
 		path += "/" + part
@@ -42,15 +42,15 @@ func In(namespace, kind string, name ...string) string {
 	return path
 }
 
-// Claims is the kind of PersistentVolumeClaims, for In.
+// Claims is the kind of PersistentVolumeClaims, for InNamespace.
 const Claims = "persistentvolumeclaims"
 
-// Path returns the path of a pod or a claim.
-func Path(o meta.Object) string {
+// ObjectPath returns the path of a pod or a claim.
+func ObjectPath(o meta.Object) string {
 	if _, is := o.(*core.PersistentVolumeClaim); is {
-		return In(o.GetNamespace(), Claims, o.GetName())
+		return InNamespace(o.GetNamespace(), Claims, o.GetName())
 	}
-	return In(o.GetNamespace(), "pods", o.GetName())
+	return InNamespace(o.GetNamespace(), "pods", o.GetName())
 }
 
 func do(ctx context.Context, r *rest.Request, in, out any) error {
@@ -69,8 +69,8 @@ func do(ctx context.Context, r *rest.Request, in, out any) error {
 	return json.Unmarshal(body, out)
 }
 
-// Get reads an object or a list. query has pairs of a parameter and its value.
-func Get[T any](ctx context.Context, c Client, path string, query ...string) (*T, error) {
+// GetObject reads an object or a list. query has pairs of a parameter and its value.
+func GetObject[T any](ctx context.Context, c KubeClient, path string, query ...string) (*T, error) {
 	r, out := c.rest.Get().AbsPath(path), new(T)
 	for i := 1; i < len(query); i += 2 {
 		r.Param(query[i-1], query[i])
@@ -81,31 +81,31 @@ func Get[T any](ctx context.Context, c Client, path string, query ...string) (*T
 	return out, nil
 }
 
-// Find is Get, and returns nil if there is no such object.
-func Find[T any](ctx context.Context, c Client, path string) (*T, error) {
-	found, err := Get[T](ctx, c, path)
-	return found, IgnoreMissing(err)
+// FindObject is GetObject, and returns nil if there is no such object.
+func FindObject[T any](ctx context.Context, c KubeClient, path string) (*T, error) {
+	found, err := GetObject[T](ctx, c, path)
+	return found, ignoreMissing(err)
 }
 
-// IgnoreMissing returns nil for an error that says that there is no such object.
-func IgnoreMissing(err error) error {
+// ignoreMissing returns nil for an error that says that there is no such object.
+func ignoreMissing(err error) error {
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
 	return err
 }
 
-func (c Client) post(path string) *rest.Request {
+func (c KubeClient) post(path string) *rest.Request {
 	return c.rest.Post().AbsPath(path).SetHeader("Content-Type", runtime.ContentTypeJSON)
 }
 
 // Create adds an object to those at a path.
-func (c Client) Create(ctx context.Context, path string, object any) error {
+func (c KubeClient) Create(ctx context.Context, path string, object any) error {
 	return do(ctx, c.post(path), object, nil)
 }
 
 // Try returns the error that Create would.
-func (c Client) Try(ctx context.Context, path string, object any) error {
+func (c KubeClient) Try(ctx context.Context, path string, object any) error {
 	return do(ctx, c.post(path).Param("dryRun", meta.DryRunAll), object, nil)
 }
 
@@ -113,44 +113,44 @@ func (c Client) Try(ctx context.Context, path string, object any) error {
 type Object = map[string]any
 
 // Patch merges a patch into an object. Lists that have a key are merged too.
-func (c Client) Patch(ctx context.Context, path string, patch Object) error {
+func (c KubeClient) Patch(ctx context.Context, path string, patch Object) error {
 	return do(ctx, c.rest.Patch(types.StrategicMergePatchType).AbsPath(path), patch, nil)
 }
 
 // Mark merges a patch into the metadata of a pod or a claim, unless that has changed since it was read.
-func (c Client) Mark(ctx context.Context, o meta.Object, metadata Object) error {
+func (c KubeClient) Mark(ctx context.Context, o meta.Object, metadata Object) error {
 	metadata["resourceVersion"] = o.GetResourceVersion()
-	return c.Patch(ctx, Path(o), Object{"metadata": metadata})
+	return c.Patch(ctx, ObjectPath(o), Object{"metadata": metadata})
 }
 
 // SetConditions merges conditions into a pod's status, unless the pod has changed since it was read.
-func (c Client) SetConditions(ctx context.Context, p *core.Pod, conditions []Object) error {
-	return c.Patch(ctx, Path(p)+"/status", Object{"metadata": Object{"resourceVersion": p.ResourceVersion}, "status": Object{"conditions": conditions}})
+func (c KubeClient) SetConditions(ctx context.Context, p *core.Pod, conditions []Object) error {
+	return c.Patch(ctx, ObjectPath(p)+"/status", Object{"metadata": Object{"resourceVersion": p.ResourceVersion}, "status": Object{"conditions": conditions}})
 }
 
 // Delete deletes a pod without waiting for its kubelet, so the caller must know that no program runs in it. It spares
 // another pod of the same name. A missing pod is no error.
-func (c Client) Delete(ctx context.Context, p *core.Pod) error {
+func (c KubeClient) Delete(ctx context.Context, p *core.Pod) error {
 	return c.delete(ctx, p, meta.DeleteOptions{GracePeriodSeconds: new(int64(0)), Preconditions: &meta.Preconditions{UID: &p.UID}})
 }
 
 // DeleteClaim deletes a claim, unless it has changed since it was read. A missing one is no error.
-func (c Client) DeleteClaim(ctx context.Context, claim *core.PersistentVolumeClaim) error {
+func (c KubeClient) DeleteClaim(ctx context.Context, claim *core.PersistentVolumeClaim) error {
 	return c.delete(ctx, claim, meta.DeleteOptions{Preconditions: &meta.Preconditions{UID: &claim.UID, ResourceVersion: &claim.ResourceVersion}})
 }
 
-func (c Client) delete(ctx context.Context, o meta.Object, options meta.DeleteOptions) error {
-	return IgnoreMissing(do(ctx, c.rest.Delete().AbsPath(Path(o)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))
+func (c KubeClient) delete(ctx context.Context, o meta.Object, options meta.DeleteOptions) error {
+	return ignoreMissing(do(ctx, c.rest.Delete().AbsPath(ObjectPath(o)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))
 }
 
 // Evict asks for a pod's eviction.
-func (c Client) Evict(ctx context.Context, p *core.Pod) error {
+func (c KubeClient) Evict(ctx context.Context, p *core.Pod) error {
 	options := meta.DeleteOptions{Preconditions: &meta.Preconditions{UID: &p.UID}}
-	return c.Create(ctx, Path(p)+"/eviction", Object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": Object{"name": p.Name}, "deleteOptions": options})
+	return c.Create(ctx, ObjectPath(p)+"/eviction", Object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": Object{"name": p.Name}, "deleteOptions": options})
 }
 
 // Await returns when an object that a selector chooses has changed since a list's version, or after a while.
-func (c Client) Await(ctx context.Context, path, selector, version string, within time.Duration) error {
+func (c KubeClient) Await(ctx context.Context, path, selector, version string, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	w, err := c.rest.Get().AbsPath(path).Param("watch", "true").Param("labelSelector", selector).Param("resourceVersion", version).Watch(ctx)

@@ -1,4 +1,4 @@
-// Package metrics counts what one instance of drover-kube does, and serves that to Prometheus. Start with New.
+// Package metrics counts what one instance of drover-kube does, and serves that to Prometheus. Start with NewMetrics.
 package metrics
 
 import (
@@ -28,8 +28,8 @@ func (counts byReason) write(put promtext.Sample) {
 	}
 }
 
-// New returns metrics in which each reason has the count 0, so that Prometheus sees its first increase.
-func New(reasons []string) *Metrics {
+// NewMetrics returns metrics in which each reason has the count 0, so that Prometheus sees its first increase.
+func NewMetrics(reasons []string) *Metrics {
 	zero := byReason{}
 	for _, reason := range reasons {
 		zero[reason] = 0

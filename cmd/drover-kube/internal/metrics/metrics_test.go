@@ -9,7 +9,7 @@ import (
 )
 
 func TestSeriesStartAtZeroAndCount(t *testing.T) {
-	m := New([]string{"owner", "volume"})
+	m := NewMetrics([]string{"owner", "volume"})
 	shows := func(lines ...string) {
 		t.Helper()
 		got := httptest.NewRecorder()

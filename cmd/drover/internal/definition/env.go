@@ -65,14 +65,14 @@ func (r *reader) variables(n *yaml.Node) (all []string) {
 	if n.Kind == yaml.MappingNode {
 		for _, p := range r.Pairs(n, "env") {
 			value := r.Resolve(p.Value)
-			add(p.At, p.Key, r.Text(value), !yamldoc.Blank(value))
+			add(p.At, p.Key, r.Text(value), !yamldoc.blankYAML(value))
 		}
 		return all
 	}
 	for _, item := range r.List(n) {
 		if r.Resolve(item).Kind == yaml.MappingNode && hasName(r.Resolve(item)) {
 			var key, value string
-			r.Fields(item, "a variable", yamldoc.Keys{
+			r.Fields(item, "a variable", yamldoc.YAMLKeys{
 				"name":  func(n *yaml.Node) { key = r.Word(n) },
 				"value": func(n *yaml.Node) { value = r.Text(n) },
 			})

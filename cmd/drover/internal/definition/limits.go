@@ -10,7 +10,7 @@ import (
 
 // limitReaders returns the readers of a service's limits. They stand below limits, below resources and limits as in
 // Kubernetes, or beside the service's other keys as in compose and systemd.
-func (r *reader) limitReaders(l *workload.Limits) yamldoc.Keys {
+func (r *reader) limitReaders(l *workload.Limits) yamldoc.YAMLKeys {
 	lines := map[string]int{}
 	once := func(key string, read func(*yaml.Node)) func(*yaml.Node) {
 		return func(n *yaml.Node) {
@@ -29,7 +29,7 @@ func (r *reader) limitReaders(l *workload.Limits) yamldoc.Keys {
 		l.Memory = int64(size)
 	}
 	binary := once("memory", func(n *yaml.Node) { memory(n, binarySize(r.Word(n))) })
-	return yamldoc.Keys{
+	return yamldoc.YAMLKeys{
 		"memory":    once("memory", func(n *yaml.Node) { memory(n, r.Word(n)) }),
 		"mem_limit": binary,
 		"MemoryMax": binary,

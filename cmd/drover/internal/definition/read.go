@@ -42,7 +42,7 @@ func Is(text []byte) bool {
 func Read(name string, text []byte, secrets Secrets) (File, error) {
 	r := reader{secrets: secrets, envFiles: map[string][]string{}, warned: map[string]bool{}}
 	r.Synonyms, r.Foreign = otherKeys, foreignKeys
-	parsed := r.Document(text, "the file", yamldoc.Keys{"groups": r.groups, "workloads": r.workloads})
+	parsed := r.Document(text, "the file", yamldoc.YAMLKeys{"groups": r.groups, "workloads": r.workloads})
 	switch {
 	case !parsed && unitSection.Match(text):
 		r.Problems = []string{"this is a unit of systemd: start it on a host, and then run drover adopt --all"}
@@ -57,7 +57,7 @@ func Read(name string, text []byte, secrets Secrets) (File, error) {
 
 // reader builds a File.
 type reader struct {
-	yamldoc.Reader
+	yamldoc.YAMLReader
 	file     File
 	secrets  Secrets
 	envFiles map[string][]string // those read so far, by path
@@ -75,7 +75,7 @@ func (r *reader) warn(n *yaml.Node, text string) {
 func (r *reader) groups(n *yaml.Node) {
 	for _, item := range r.List(n) {
 		var g Group
-		r.Fields(item, "a group", yamldoc.Keys{
+		r.Fields(item, "a group", yamldoc.YAMLKeys{
 			"name": func(n *yaml.Node) { g.Name = r.Word(n) },
 			"apart": func(n *yaml.Node) {
 				if g.Apart = r.Word(n); g.Apart == "none" {
@@ -99,15 +99,15 @@ func (g Group) change() api.GroupChange {
 
 // workloads reads a list of definitions, or a mapping from names to definitions, as compose has.
 func (r *reader) workloads(n *yaml.Node) {
-	var items []yamldoc.Pair
+	var items []yamldoc.yamlPair
 	if n = r.Resolve(n); n.Kind == yaml.MappingNode {
 		items = r.Pairs(n, "services")
 	}
-	isName := func(p yamldoc.Pair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
+	isName := func(p yamldoc.yamlPair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
 	if n.Kind != yaml.MappingNode || slices.ContainsFunc(items, isName) { // a list of one needs no brackets
 		items = nil
 		for _, item := range r.List(n) {
-			items = append(items, yamldoc.Pair{Value: item})
+			items = append(items, yamldoc.yamlPair{Value: item})
 		}
 	}
 	if len(items) > MaxWorkloads {
@@ -133,7 +133,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 	var env environment
 	limits := r.limitReaders(&s.Limits)
 	readLimits := func(n *yaml.Node) { r.Fields(n, "limits", limits) }
-	known := yamldoc.Keys{
+	known := yamldoc.YAMLKeys{
 		"name":              func(n *yaml.Node) { s.Name = r.Word(n) },
 		"host":              func(n *yaml.Node) { w.Host = r.Word(n) },
 		"command":           func(n *yaml.Node) { s.Command = r.command(n) },
@@ -149,7 +149,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 		"env_keep":          func(n *yaml.Node) { w.KeepEnv = r.Words(n) },
 		"restart":           func(n *yaml.Node) { s.Restart = r.restart(n) },
 		"limits":            readLimits,
-		"resources":         func(n *yaml.Node) { r.Fields(n, "resources", yamldoc.Keys{"limits": readLimits}) },
+		"resources":         func(n *yaml.Node) { r.Fields(n, "resources", yamldoc.YAMLKeys{"limits": readLimits}) },
 		"address":           func(n *yaml.Node) { s.Address = r.Word(n) },
 		"network":           func(n *yaml.Node) { s.Network = r.Word(n) },
 		"publish":           func(n *yaml.Node) { s.Publish = r.ports(n) },
@@ -234,7 +234,7 @@ func (r *reader) command(n *yaml.Node) (argv []string) {
 		return strings.Fields(n.Value)
 	}
 	for _, item := range r.List(n) {
-		if yamldoc.Blank(item) {
+		if yamldoc.blankYAML(item) {
 			r.Fail(item, `an argument is missing; an empty one is written ""`)
 		}
 		argv = append(argv, r.Text(item))
@@ -299,7 +299,7 @@ func (r *reader) protection(at *yaml.Node) *api.Protection {
 		return nil
 	}
 	offsite := workerapi.DefaultOffsite()
-	given := r.Fields(at, "protect", yamldoc.Keys{
+	given := r.Fields(at, "protect", yamldoc.YAMLKeys{
 		"every":         func(n *yaml.Node) { p.Every = r.Duration(n) },
 		"keep":          func(n *yaml.Node) { p.Keep = r.rule(n) },
 		"offsite":       func(n *yaml.Node) { offsite.Target = r.Word(n) },
@@ -346,7 +346,7 @@ func (r *reader) rule(n *yaml.Node) retention.Rule {
 func (r *reader) probes(n *yaml.Node) (all []workerapi.Probe) {
 	for _, item := range r.List(n) {
 		var p workerapi.Probe
-		r.Fields(item, "a probe", yamldoc.Keys{
+		r.Fields(item, "a probe", yamldoc.YAMLKeys{
 			"tcp":     func(n *yaml.Node) { p.TCP = r.Word(n) },
 			"http":    func(n *yaml.Node) { p.HTTP = strings.TrimPrefix(r.Word(n), "http://") },
 			"command": func(n *yaml.Node) { p.Command = r.command(n) },

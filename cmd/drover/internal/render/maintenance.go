@@ -132,7 +132,7 @@ func (v Maintenance) block() []string {
 // WriteText implements View.
 func (v Waves) WriteText(w io.Writer) {
 	maintenanceSpecFacts(w, v.Spec)
-	if open, err := window.Parse(v.Spec.Window); err == nil {
+	if open, err := window.ParseWindow(v.Spec.Window); err == nil {
 		opens, closes := open.Next(time.Now())
 		Fact(w, "open", DayAndZone(opens)+" to "+DayAndZone(closes))
 	}

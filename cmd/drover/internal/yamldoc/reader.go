@@ -15,8 +15,8 @@ import (
 	"drover/internal/typo"
 )
 
-// Reader reads YAML nodes, and collects what is wrong with them. Its zero value is ready.
-type Reader struct {
+// YAMLReader reads YAML nodes, and collects what is wrong with them. Its zero value is ready.
+type YAMLReader struct {
 	Synonyms map[string]string // other spellings of keys
 	Foreign  map[string]string // by a key of another format: why it has no equal here
 	Problems []string
@@ -31,14 +31,14 @@ const (
 )
 
 // Fail notes a problem at a node's line.
-func (r *Reader) Fail(n *yaml.Node, format string, args ...any) {
+func (r *YAMLReader) Fail(n *yaml.Node, format string, args ...any) {
 	if r.spent <= maxExpanded {
 		r.Problems = append(r.Problems, fmt.Sprintf("line %d: ", n.Line)+fmt.Sprintf(format, args...))
 	}
 }
 
 // Check notes an error, if there is one, with its advice.
-func (r *Reader) Check(n *yaml.Node, err error) {
+func (r *YAMLReader) Check(n *yaml.Node, err error) {
 	if next := errs.NextOf(err); next != "" && !strings.Contains(next, "--") { // a file has no flags
 		r.Fail(n, "%v (%s)", err, next)
 	} else if err != nil {
@@ -47,13 +47,13 @@ func (r *Reader) Check(n *yaml.Node, err error) {
 }
 
 // Spend reports whether the file may grow by so many bytes.
-func (r *Reader) Spend(bytes int) bool {
+func (r *YAMLReader) Spend(bytes int) bool {
 	r.spent += nodeCost + bytes
 	return r.spent <= maxExpanded
 }
 
 // Resolve follows an alias. Once the file has grown too large, every node is empty.
-func (r *Reader) Resolve(n *yaml.Node) *yaml.Node {
+func (r *YAMLReader) Resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
@@ -66,11 +66,11 @@ func (r *Reader) Resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// Blank reports whether nothing was written where a value belongs.
-func Blank(n *yaml.Node) bool { return n.Value == "" && n.ShortTag() == "!!null" }
+// blankYAML reports whether nothing was written where a value belongs.
+func blankYAML(n *yaml.Node) bool { return n.Value == "" && n.ShortTag() == "!!null" }
 
 // Text returns a scalar as it was written.
-func (r *Reader) Text(n *yaml.Node) string {
+func (r *YAMLReader) Text(n *yaml.Node) string {
 	if n = r.Resolve(n); n.Kind != yaml.ScalarNode {
 		r.Fail(n, "one value belongs here; if this is text, put it in quotes")
 	}
@@ -78,16 +78,16 @@ func (r *Reader) Text(n *yaml.Node) string {
 }
 
 // Word returns a scalar that cannot begin or end with a space.
-func (r *Reader) Word(n *yaml.Node) string { return strings.TrimSpace(r.Text(n)) }
+func (r *YAMLReader) Word(n *yaml.Node) string { return strings.TrimSpace(r.Text(n)) }
 
 // Keyword returns a word in lower case.
-func (r *Reader) Keyword(n *yaml.Node) string { return strings.ToLower(r.Word(n)) }
+func (r *YAMLReader) Keyword(n *yaml.Node) string { return strings.ToLower(r.Word(n)) }
 
 // Booleans has the words for true and false.
 var Booleans = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
 
 // Flag returns one of Booleans.
-func (r *Reader) Flag(n *yaml.Node) bool {
+func (r *YAMLReader) Flag(n *yaml.Node) bool {
 	text := r.Keyword(n)
 	value, ok := Booleans[text]
 	if !ok {
@@ -97,7 +97,7 @@ func (r *Reader) Flag(n *yaml.Node) bool {
 }
 
 // Number returns a whole, decimal number.
-func (r *Reader) Number(n *yaml.Node) int {
+func (r *YAMLReader) Number(n *yaml.Node) int {
 	text := r.Word(n)
 	number, err := strconv.Atoi(strings.TrimSuffix(text, ".0"))
 	if err != nil {
@@ -108,7 +108,7 @@ func (r *Reader) Number(n *yaml.Node) int {
 }
 
 // Count returns a Number above 0.
-func (r *Reader) Count(n *yaml.Node) int {
+func (r *YAMLReader) Count(n *yaml.Node) int {
 	count := r.Number(n)
 	if count < 1 {
 		r.Fail(n, "%d is not a whole number above 0", count)
@@ -117,43 +117,43 @@ func (r *Reader) Count(n *yaml.Node) int {
 }
 
 // Duration returns a duration as the flags take it.
-func (r *Reader) Duration(n *yaml.Node) time.Duration {
+func (r *YAMLReader) Duration(n *yaml.Node) time.Duration {
 	d, err := configs.ParseDuration(r.Text(n))
 	r.Check(n, err)
 	return d
 }
 
 // List returns the items of a sequence. A single value is a list of one.
-func (r *Reader) List(n *yaml.Node) []*yaml.Node {
+func (r *YAMLReader) List(n *yaml.Node) []*yaml.Node {
 	switch n = r.Resolve(n); {
 	case n.Kind == yaml.SequenceNode && r.Spend(len(n.Content)):
 		return n.Content
-	case n.Kind == yaml.SequenceNode, Blank(n):
+	case n.Kind == yaml.SequenceNode, blankYAML(n):
 		return nil
 	}
 	return []*yaml.Node{n}
 }
 
 // Words returns a list of words.
-func (r *Reader) Words(n *yaml.Node) (all []string) {
+func (r *YAMLReader) Words(n *yaml.Node) (all []string) {
 	for _, item := range r.List(n) {
 		all = append(all, r.Word(item))
 	}
 	return all
 }
 
-// Pair is a key of a mapping, with its value.
-type Pair struct {
+// yamlPair is a key of a mapping, with its value.
+type yamlPair struct {
 	Key       string
 	At, Value *yaml.Node
 }
 
 // Pairs returns a mapping's own pairs, followed by those that it merges with << and does not override.
-func (r *Reader) Pairs(n *yaml.Node, what string) []Pair { return r.pairs(n, what, 0) }
+func (r *YAMLReader) Pairs(n *yaml.Node, what string) []yamlPair { return r.pairs(n, what, 0) }
 
-func (r *Reader) pairs(n *yaml.Node, what string, depth int) (all []Pair) {
+func (r *YAMLReader) pairs(n *yaml.Node, what string, depth int) (all []yamlPair) {
 	switch n = r.Resolve(n); {
-	case Blank(n):
+	case blankYAML(n):
 		return nil
 	case n.Kind != yaml.MappingNode:
 		r.Fail(n, "%s must have the form key: value", what)
@@ -165,7 +165,7 @@ func (r *Reader) pairs(n *yaml.Node, what string, depth int) (all []Pair) {
 	lines := map[string]int{}
 	var merged []*yaml.Node
 	for i := 0; i < len(n.Content) && r.Spend(0); i += 2 {
-		p := Pair{r.Word(n.Content[i]), n.Content[i], n.Content[i+1]}
+		p := yamlPair{r.Word(n.Content[i]), n.Content[i], n.Content[i+1]}
 		if first, twice := lines[p.Key]; twice {
 			r.Fail(p.At, "key %.100q is already defined at line %d", p.Key, first)
 		} else if lines[p.Key] = p.At.Line; p.Key == "<<" {
@@ -184,12 +184,12 @@ func (r *Reader) pairs(n *yaml.Node, what string, depth int) (all []Pair) {
 	return all
 }
 
-// Keys has, for each key of a mapping, the function that reads its value.
-type Keys map[string]func(*yaml.Node)
+// YAMLKeys has, for each key of a mapping, the function that reads its value.
+type YAMLKeys map[string]func(*yaml.Node)
 
 // Fields reads a mapping with fixed keys, and returns them. It ignores keys that begin with x-, which can hold anchors.
 // A key whose value is null is not read, and is returned with a nil node.
-func (r *Reader) Fields(n *yaml.Node, what string, known Keys) map[string]*yaml.Node {
+func (r *YAMLReader) Fields(n *yaml.Node, what string, known YAMLKeys) map[string]*yaml.Node {
 	given := map[string]*yaml.Node{}
 	for _, p := range r.Pairs(n, what) {
 		key := strings.ReplaceAll(p.Key, "-", "_") // as the flags are spelled
@@ -206,7 +206,7 @@ func (r *Reader) Fields(n *yaml.Node, what string, known Keys) map[string]*yaml.
 			r.Fail(p.At, "%s has no key %.100q%s", what, p.Key, closest(key, known))
 		case given[key] != nil:
 			r.Fail(p.At, "key %s is already defined at line %d", key, given[key].Line)
-		case Blank(p.Value):
+		case blankYAML(p.Value):
 			r.Fail(p.At, "%s has no value", key)
 		case p.Value.ShortTag() == "!!null":
 			given[key] = nil
@@ -219,7 +219,7 @@ func (r *Reader) Fields(n *yaml.Node, what string, known Keys) map[string]*yaml.
 }
 
 // closest names the known key that a wrong one resembles, if there is one.
-func closest(wrong string, known Keys) string {
+func closest(wrong string, known YAMLKeys) string {
 	keys := slices.Sorted(maps.Keys(known))
 	if key := typo.Meant(wrong, keys); key != "" {
 		return ", but " + key

@@ -1,6 +1,6 @@
 // Package yamldoc strictly reads the YAML files that people write for commands: definitions, plans of moves and sites'
 // plans. Unlike the library's decoder it keeps every scalar as it was written, names every mistake with its line in the
-// file's own terms, and takes linear time for any file. Start with Reader.Document.
+// file's own terms, and takes linear time for any file. Start with YAMLReader.Document.
 package yamldoc
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 // Document reads a text whose only document is a mapping, as Fields does. It reports whether the text is such YAML.
-func (r *Reader) Document(text []byte, what string, known Keys) (parsed bool) {
+func (r *YAMLReader) Document(text []byte, what string, known YAMLKeys) (parsed bool) {
 	doc, err := parse(text)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -30,7 +30,7 @@ func (r *Reader) Document(text []byte, what string, known Keys) (parsed bool) {
 }
 
 // Err returns the problems of the named file, or nil. verb is the command whose help shows the format.
-func (r *Reader) Err(name, verb string) error {
+func (r *YAMLReader) Err(name, verb string) error {
 	switch {
 	case r.spent > maxExpanded:
 		return errs.New(errs.Invalid, "%s: with its aliases and environment files it is larger than %d MiB", name, maxExpanded>>20).

@@ -1,5 +1,5 @@
 // Package kernel finds what this host's kernel lacks, for the host's facts. It decides nothing: the code that uses a
-// feature has its own fallback or refusal. docs/operations.md has the whole table. Start with Lacks.
+// feature has its own fallback or refusal. docs/operations.md has the whole table. Start with kernelLacks.
 package kernel
 
 import (
@@ -42,9 +42,9 @@ var features = []feature{
 	{"exit status by pidfd", 6, 15, nil, "only its manager knows how an adopted service has ended"},
 }
 
-// Lacks returns what the kernel lacks. e has what the engine has found. The first call probes, which takes tens of
+// kernelLacks returns what the kernel lacks. e has what the engine has found. The first call probes, which takes tens of
 // milliseconds.
-func Lacks(e engine.Features) []workerapi.KernelFeature {
+func kernelLacks(e engine.Features) []workerapi.KernelFeature {
 	if e.WPAsync || e.Engine != "criu" || e.Kernel == "" { // without a kernel, the engine has not answered
 		return probed()
 	}

@@ -30,7 +30,7 @@ func TestWPIsLackingOnlyIfTheEngineSaysSo(t *testing.T) {
 		{engine.Features{Engine: "criu", Kernel: "6.8.0", WPAsync: true}, false},
 		{engine.Features{}, false},
 	} {
-		facts := workerapi.HostFacts{KernelLacks: Lacks(c.engine)}
+		facts := workerapi.HostFacts{KernelLacks: kernelLacks(c.engine)}
 		if _, lacks := facts.Lacks(workerapi.FeatureWP); lacks != c.lacks {
 			t.Errorf("with %+v it lacks %+v", c.engine, facts.KernelLacks)
 		}

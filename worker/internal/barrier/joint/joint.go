@@ -1,5 +1,5 @@
 // Package joint keeps the restores of a set's members in step on one host, in a recovery or a drill. No member runs until
-// all are rebuilt, and if one fails before that, all do. Start with Run.
+// all are rebuilt, and if one fails before that, all do. Start with RestoreTogether.
 package joint
 
 import (
@@ -27,18 +27,18 @@ const (
 // ErrOtherFailed is the error of a member that has given up because another has failed.
 var ErrOtherFailed = errors.New("another member of its set has failed")
 
-// group is what the members share.
-type group struct {
+// restoreGroup is what the members share.
+type restoreGroup struct {
 	names []string
-	turn  sync.Mutex     // see Member.InTurn
-	busy  sync.WaitGroup // see Member.AwaitRemoval
+	turn  sync.Mutex     // see RestoreMember.InTurn
+	busy  sync.WaitGroup // see RestoreMember.AwaitRemoval
 
 	mu    sync.Mutex
 	cause error // the first failure
 }
 
-// Member is one workload's part in the restore of a set. A nil Member is restored alone, and never waits.
-type Member struct {
+// RestoreMember is one workload's part in the restore of a set. A nil RestoreMember is restored alone, and never waits.
+type RestoreMember struct {
 	// BeforePrepare is called in the member's turn, before its address is attached. BeforeRun is called in its turn once
 	// it is rebuilt. Both may be nil.
 	BeforePrepare, BeforeRun func() error
@@ -46,7 +46,7 @@ type Member struct {
 	Sees map[string]string
 
 	name    string
-	group   *group
+	group   *restoreGroup
 	at      *barrier.Member
 	failed  bool
 	idle    func()   // counts the member out of group.busy, once
@@ -56,14 +56,14 @@ type Member struct {
 
 type key struct{}
 
-// From returns the Member that Run has put into ctx, or nil.
-func From(ctx context.Context) *Member {
-	m, _ := ctx.Value(key{}).(*Member)
+// RestoreMemberOf returns the RestoreMember that RestoreTogether has put into ctx, or nil.
+func RestoreMemberOf(ctx context.Context) *RestoreMember {
+	m, _ := ctx.Value(key{}).(*RestoreMember)
 	return m
 }
 
-// Run calls restore for all members at once, and returns the failure that came first.
-func Run(ctx context.Context, names []string, restore func(ctx context.Context, i int) error) error {
+// RestoreTogether calls restore for all members at once, and returns the failure that came first.
+func RestoreTogether(ctx context.Context, names []string, restore func(ctx context.Context, i int) error) error {
 	var ids []migration.ID
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
@@ -71,9 +71,9 @@ func Run(ctx context.Context, names []string, restore func(ctx context.Context, 
 		}
 		ids = append(ids, migration.ID(name))
 	}
-	g, sets, members := &group{names: names}, &barrier.Sets{}, make([]*Member, len(names))
+	g, sets, members := &restoreGroup{names: names}, &barrier.Sets{}, make([]*RestoreMember, len(names))
 	for i, name := range names {
-		members[i] = &Member{name: name, group: g, at: sets.Join(ids[i], slices.Delete(slices.Clone(ids), i, i+1)), idle: sync.OnceFunc(g.busy.Done)}
+		members[i] = &RestoreMember{name: name, group: g, at: sets.Join(ids[i], slices.Delete(slices.Clone(ids), i, i+1)), idle: sync.OnceFunc(g.busy.Done)}
 		g.busy.Add(1)
 	}
 	var work sync.WaitGroup
@@ -88,7 +88,7 @@ func Run(ctx context.Context, names []string, restore func(ctx context.Context, 
 }
 
 // End reports the result of the member's restore. After an error nobody waits for it. End may be repeated.
-func (m *Member) End(err error) {
+func (m *RestoreMember) End(err error) {
 	switch {
 	case m == nil:
 	case err == nil:
@@ -104,7 +104,7 @@ func (m *Member) End(err error) {
 }
 
 // named returns the member's error as that of the set.
-func (m *Member) named(err error) error {
+func (m *RestoreMember) named(err error) error {
 	err = errs.Wrap(err, "member %s", m.name)
 	if why := errs.About(err, errs.Unrestorable); why != "" {
 		return errs.New(errs.KindOf(err), "%w", err).WithCause(errs.Unrestorable, m.name+": "+why).WithNext("%s", errs.NextOf(err))
@@ -113,7 +113,7 @@ func (m *Member) named(err error) error {
 }
 
 // Outcome returns the error of the member that has ended first with one. own is the caller's, which it has passed to End.
-func (m *Member) Outcome(own error) error {
+func (m *RestoreMember) Outcome(own error) error {
 	if m == nil {
 		return own
 	}
@@ -123,7 +123,7 @@ func (m *Member) Outcome(own error) error {
 }
 
 // AwaitRemoval reports that a drill's copy is gone, and waits until those of all members are, whether or not one has failed.
-func (m *Member) AwaitRemoval() {
+func (m *RestoreMember) AwaitRemoval() {
 	if m != nil {
 		m.at.Leave()
 		m.idle()
@@ -132,15 +132,15 @@ func (m *Member) AwaitRemoval() {
 }
 
 // Names returns the names of all members.
-func (m *Member) Names() []string {
+func (m *RestoreMember) Names() []string {
 	if m == nil {
 		return nil
 	}
 	return m.group.names
 }
 
-// Pool waits until all members have reached p, and returns the values that they have brought, in one order for all.
-func Pool[T any](ctx context.Context, m *Member, p barrier.Point, own T) ([]T, error) {
+// PoolInRestore waits until all members have reached p, and returns the values that they have brought, in one order for all.
+func PoolInRestore[T any](ctx context.Context, m *RestoreMember, p barrier.Point, own T) ([]T, error) {
 	if m == nil {
 		return []T{own}, nil
 	}
@@ -155,13 +155,13 @@ func Pool[T any](ctx context.Context, m *Member, p barrier.Point, own T) ([]T, e
 }
 
 // Wait waits until all members have reached p.
-func (m *Member) Wait(ctx context.Context, p barrier.Point) error {
-	_, err := Pool(ctx, m, p, struct{}{})
+func (m *RestoreMember) Wait(ctx context.Context, p barrier.Point) error {
+	_, err := PoolInRestore(ctx, m, p, struct{}{})
 	return err
 }
 
 // InTurn calls f while no other member is in such a call. Restores that ran at once could take each other's pids.
-func (m *Member) InTurn(f func() error) error {
+func (m *RestoreMember) InTurn(f func() error) error {
 	if m != nil {
 		m.group.turn.Lock()
 		defer m.group.turn.Unlock()
@@ -170,7 +170,7 @@ func (m *Member) InTurn(f func() error) error {
 }
 
 // Prepare calls prepare once all members have their files, and returns when all have done so.
-func (m *Member) Prepare(ctx context.Context, prepare func() error) error {
+func (m *RestoreMember) Prepare(ctx context.Context, prepare func() error) error {
 	if err := m.Wait(ctx, filled); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (m *Member) Prepare(ctx context.Context, prepare func() error) error {
 
 // Create calls create in the member's turn, and returns when all have done so. A member that joins another's network
 // comes after those that do not.
-func (m *Member) Create(ctx context.Context, joins bool, create func() error) error {
+func (m *RestoreMember) Create(ctx context.Context, joins bool, create func() error) error {
 	for _, p := range []barrier.Point{created, joined} {
 		if joins == (p == joined) {
 			if err := m.InTurn(create); err != nil {
@@ -205,7 +205,7 @@ func (m *Member) Create(ctx context.Context, joins bool, create func() error) er
 
 // MayRun returns nil once the member may run. One that uses another's files goes last, because a restore that fails or is
 // interrupted takes its files back.
-func (m *Member) MayRun(ctx context.Context) error {
+func (m *RestoreMember) MayRun(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}

@@ -9,11 +9,11 @@ import (
 
 func TestNoMemberRunsIfOneFails(t *testing.T) {
 	broken := errors.New("broken")
-	err := Run(t.Context(), []string{"a", "b", "c"}, func(ctx context.Context, i int) error {
+	err := RestoreTogether(t.Context(), []string{"a", "b", "c"}, func(ctx context.Context, i int) error {
 		if i == 1 {
 			return broken
 		}
-		err := From(ctx).MayRun(ctx)
+		err := RestoreMemberOf(ctx).MayRun(ctx)
 		if err == nil {
 			t.Errorf("member %d may run", i)
 		}
@@ -40,8 +40,8 @@ func TestACommonVolumeComesFromOnePointThatIsNotOlder(t *testing.T) {
 		"older files":    {dirs: [2]string{"/x", "/x/y"}, instants: [2]int64{1, 2}, filesOnly: true, err: ErrOtherInstant},
 	} {
 		var awaits [2]bool
-		err := Run(t.Context(), []string{"a", "b"}, func(ctx context.Context, i int) error {
-			m := From(ctx)
+		err := RestoreTogether(t.Context(), []string{"a", "b"}, func(ctx context.Context, i int) error {
+			m := RestoreMemberOf(ctx)
 			if err := m.Divide(ctx, c.dirs[i:i+1], time.Unix(c.instants[i], 0), c.filesOnly); err != nil {
 				return err
 			}

@@ -25,7 +25,7 @@ type copyOf struct {
 
 // Divide settles which member brings the files of each volume that several have in common. dirs are the member's own, and
 // instant is that of its point. Its processes, unless filesOnly, need files of that very instant.
-func (m *Member) Divide(ctx context.Context, dirs []string, instant time.Time, filesOnly bool) error {
+func (m *RestoreMember) Divide(ctx context.Context, dirs []string, instant time.Time, filesOnly bool) error {
 	if m == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (m *Member) Divide(ctx context.Context, dirs []string, instant time.Time, f
 	for _, dir := range dirs {
 		own = append(own, copyOf{m.name, dir, instant, filesOnly})
 	}
-	all, err := Pool(ctx, m, claimed, own)
+	all, err := PoolInRestore(ctx, m, claimed, own)
 	if err != nil {
 		return err
 	}
@@ -66,12 +66,12 @@ func supplier(all []copyOf, dir string) copyOf {
 }
 
 // Awaits reports whether another member brings the files of one of this member's volumes.
-func (m *Member) Awaits(dir string) bool {
+func (m *RestoreMember) Awaits(dir string) bool {
 	return m != nil && slices.Contains(m.awaited, filepath.Clean(dir))
 }
 
 // InUse returns the volumes of the members whose processes are restored.
-func (m *Member) InUse() []string {
+func (m *RestoreMember) InUse() []string {
 	if m == nil {
 		return nil
 	}

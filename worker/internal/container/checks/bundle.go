@@ -13,7 +13,7 @@ import (
 
 // CheckBundle refuses namespaces, devices, hooks and mounts that a move cannot reproduce. It reads them from the OCI
 // bundle and from the running container's mount table. It also adds the masked paths to the report.
-func (e *Source) CheckBundle() (found container.Findings, err error) {
+func (e *Inspection) CheckBundle() (found container.Findings, err error) {
 	c, cfg, r := e.Container, e.Config, &e.Report
 	for _, kind := range []string{"pid", "ipc", "uts", "mount", "cgroup"} {
 		if path, has := cfg.Namespace(kind); !has || path != "" && (c.Pod == nil || kind != "ipc" && kind != "uts") {

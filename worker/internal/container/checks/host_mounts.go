@@ -28,19 +28,19 @@ func holdsNoData(source string) bool {
 }
 
 // checkHostMounts allows only a cold move for a container of docker or podman that watches or controls its host.
-func (e *Source) checkHostMounts() {
-	var rules []Rule
+func (e *Inspection) checkHostMounts() {
+	var rules []CheckRule
 	for _, m := range e.Config.Mounts {
-		rules = append(rules, Rule{
+		rules = append(rules, CheckRule{
 			Applies: e.Container.Pod == nil && m.IsBind() && showsHost(m.Source),
 			What:    "has its host's " + m.Source + " mounted", Fix: "start it without that", LiveOnly: true,
 		})
 	}
-	e.Findings = append(Apply(e.Report.Needs.Name, rules), e.Findings...) // they explain the findings about mounts below them
+	e.Findings = append(ApplyRules(e.Report.Needs.Name, rules), e.Findings...) // they explain the findings about mounts below them
 }
 
 // whyNoDump returns the first finding that allows only a cold move, or "".
-func (e *Source) whyNoDump() string {
+func (e *Inspection) whyNoDump() string {
 	for _, f := range e.Findings {
 		if f.Refuses && f.Live {
 			return f.Detail

@@ -13,7 +13,7 @@ func TestMountsOfTheHostMoveLiveOrColdOrNotAtAll(t *testing.T) {
 		"/etc/localtime:rw": "live", "/etc/passwd:ro": "live", "/:rw": "never", "/etc/passwd:rw": "never",
 	} {
 		source, option, _ := strings.Cut(mount, ":")
-		e := Source{Container: container.Container{ID: "4711"}}
+		e := Inspection{Container: container.Container{ID: "4711"}}
 		e.Config.Mounts = []container.Mount{{Type: "bind", Source: source, Destination: "/host", Options: []string{option}}}
 		report, err := e.Run(t.Context())
 		got := "live"

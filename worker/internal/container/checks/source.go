@@ -22,8 +22,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Source collects the Report and the findings of one inspection of a running container.
-type Source struct {
+// Inspection collects the Report and the findings of one inspection of a running container.
+type Inspection struct {
 	container.Findings
 	Report    container.Report
 	Spec      workload.Spec
@@ -33,16 +33,16 @@ type Source struct {
 
 // NewSource begins the inspection of a container. It fails if the container does not run; the error then has the
 // container's name, and advises statusCommand.
-func NewSource(spec workload.Spec, c container.Container, name, statusCommand string) (Source, error) {
+func NewSource(spec workload.Spec, c container.Container, name, statusCommand string) (Inspection, error) {
 	if c.Pid == 0 {
-		return Source{}, errs.New(errs.Conflict, "container %s does not run", name).WithNext("see `%s`", statusCommand)
+		return Inspection{}, errs.New(errs.Conflict, "container %s does not run", name).WithNext("see `%s`", statusCommand)
 	}
 	cfg, err := c.Config()
-	return Source{Spec: spec, Container: c, Config: cfg, Report: container.Report{Monitor: c.Monitor}}, err
+	return Inspection{Spec: spec, Container: c, Config: cfg, Report: container.Report{Monitor: c.Monitor}}, err
 }
 
 // Run runs a manager's own steps in order, checks the bind mounts, and returns the report with all findings.
-func (e *Source) Run(ctx context.Context, steps ...func(context.Context) error) (container.Report, error) {
+func (e *Inspection) Run(ctx context.Context, steps ...func(context.Context) error) (container.Report, error) {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return container.Report{}, errs.New(errs.KindOf(err), "look at container %s: %w", e.Report.Needs.Name, err)
@@ -54,16 +54,16 @@ func (e *Source) Run(ctx context.Context, steps ...func(context.Context) error) 
 	return e.Report, nil
 }
 
-// Rule refuses a container because of an option that it was created with.
-type Rule struct {
+// CheckRule refuses a container because of an option that it was created with.
+type CheckRule struct {
 	Applies  bool
 	What     string // completes the sentence "container NAME ..."
 	Fix      string // the advice
 	LiveOnly bool   // a cold move is still possible
 }
 
-// Apply returns a refusal for each rule that applies to the named container.
-func Apply(name string, rules []Rule) (found container.Findings) {
+// ApplyRules returns a refusal for each rule that applies to the named container.
+func ApplyRules(name string, rules []CheckRule) (found container.Findings) {
 	for _, rule := range rules {
 		if rule.LiveOnly {
 			rule.Fix += ", or move it with --mode cold"
@@ -93,7 +93,7 @@ func PublishedPorts(bindings map[string][]PortBinding) (all []workerapi.Listener
 }
 
 // MeasureLayers notes the sizes of the image and of the writable layer.
-func (e *Source) MeasureLayers(ctx context.Context, image int64) (err error) {
+func (e *Inspection) MeasureLayers(ctx context.Context, image int64) (err error) {
 	if e.Container.Layer == "" { // it was refused for that
 		return nil
 	}
@@ -113,7 +113,7 @@ func SizeOf(ctx context.Context, path string) (int64, error) {
 }
 
 // NotePorts warns if the container publishes ports, and the workload has no address that moves with it.
-func (e *Source) NotePorts() {
+func (e *Inspection) NotePorts() {
 	if len(e.Report.Needs.Ports) > 0 && e.Spec.Address == "" {
 		e.Note("adopt it with --address, and have clients use that", "its published ports will be at the target's address")
 		e.SetCode(errs.PortsStay)
@@ -122,7 +122,7 @@ func (e *Source) NotePorts() {
 
 // CheckBinds adds the container's bind mounts to the report, and says of each whether its files move along. It refuses
 // a writable mount that the spec does not list as a volume, because only the user knows who owns those files.
-func (e *Source) CheckBinds() {
+func (e *Inspection) CheckBinds() {
 	spec := e.Spec.WithFound(e.Report.Volumes)
 	for _, m := range e.Config.Mounts {
 		if !m.IsBind() {

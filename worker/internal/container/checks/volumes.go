@@ -11,17 +11,17 @@ import (
 	"drover/worker/internal/container"
 )
 
-// Volume is a named volume as docker and podman describe it.
-type Volume struct {
+// NamedVolume is a named volume as docker and podman describe it.
+type NamedVolume struct {
 	Driver, Mountpoint string
 	Labels, Options    map[string]string
 }
 
 // IsPlain reports whether the volume is an ordinary directory of this host.
-func (v Volume) IsPlain() bool { return v.Driver == "local" && len(v.Options) == 0 }
+func (v NamedVolume) IsPlain() bool { return v.Driver == "local" && len(v.Options) == 0 }
 
 // AddVolume adds a named volume to the report, or refuses it if it is no ordinary directory.
-func (e *Source) AddVolume(name string, v Volume) {
+func (e *Inspection) AddVolume(name string, v NamedVolume) {
 	switch {
 	case !v.IsPlain():
 		e.Refuse("mount it on the hosts, and give the container that directory", "volume %s has a driver or options", name)
@@ -34,14 +34,14 @@ func (e *Source) AddVolume(name string, v Volume) {
 
 // KeepVolumes puts the volumes that have come to this host with the container at the beginning of the report's, even if
 // it mounts them no more: no other host has their files, and the two hosts of a move know a volume by its position.
-func (e *Source) KeepVolumes() {
+func (e *Inspection) KeepVolumes() {
 	kept := slices.DeleteFunc(e.Spec.Found(), func(dir string) bool { return !container.Exists(dir) })
 	e.Report.Volumes = slices.Concat(kept, slices.DeleteFunc(slices.Clone(e.Report.Volumes), func(dir string) bool { return slices.Contains(kept, dir) }))
 }
 
 // VolumeLookup returns a named volume of this host, and the name of a container that uses it, or "". It fails with
 // errs.NotFound if there is no such volume.
-type VolumeLookup func(name string) (v Volume, user string, err error)
+type VolumeLookup func(name string) (v NamedVolume, user string, err error)
 
 // VolumesFree refuses the named volumes of an incoming container that this host cannot receive. root is the directory in
 // which the manager keeps its volumes.

@@ -18,7 +18,7 @@ import (
 const answerHolds, failureHolds = 5 * time.Minute, 20 * time.Second
 
 type answer struct {
-	Model
+	composeModel
 	asked   time.Time
 	existed map[string]bool
 }
@@ -29,23 +29,23 @@ var (
 )
 
 // Model returns the project's model, which callers must not change. If compose fails, it also has what was known before.
-func (p Project) Model(ctx context.Context) Model {
+func (p ComposeProject) Model(ctx context.Context) composeModel {
 	p.Definitions = slices.DeleteFunc(slices.Clone(p.Definitions), func(path string) bool { // an override may have been removed
 		_, exists := changedAt(path)
 		return !exists
 	})
 	if len(p.Definitions) == 0 {
-		return Model{}
+		return composeModel{}
 	}
 	asking.Lock()
 	defer asking.Unlock()
 	key := fmt.Sprintf("%q", p)
 	last := answers[key]
 	if last.holds() {
-		return last.Model
+		return last.composeModel
 	}
 	a := answer{asked: time.Now(), existed: map[string]bool{}}
-	if a.Model = p.ask(context.WithoutCancel(ctx)); a.Err != nil {
+	if a.composeModel = p.ask(context.WithoutCancel(ctx)); a.Err != nil {
 		a.Read, a.Images, a.Mounts, a.Contexts = append(a.Read, last.Read...), last.Images, last.Mounts, last.Contexts
 	}
 	a.Read = slices.Compact(slices.Sorted(slices.Values(a.Read)))
@@ -54,7 +54,7 @@ func (p Project) Model(ctx context.Context) Model {
 	}
 	maps.DeleteFunc(answers, func(_ string, old answer) bool { return time.Since(old.asked) > 24*time.Hour })
 	answers[key] = a
-	return a.Model
+	return a.composeModel
 }
 
 func (a answer) holds() bool {

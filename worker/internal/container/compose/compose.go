@@ -23,17 +23,17 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Project says how compose was called for a project.
-type Project struct {
+// ComposeProject says how compose was called for a project.
+type ComposeProject struct {
 	Name, Dir             string
 	Definitions, EnvFiles []string
 }
 
-// Model is what compose makes of a project's files, with all profiles.
-type Model struct {
+// composeModel is what compose makes of a project's files, with all profiles.
+type composeModel struct {
 	Read     []string // the files that compose has read or tried to
 	Images   []string // by their names
-	Mounts   []Mount
+	Mounts   []composeMount
 	Contexts []string // the directories from which images are built
 	// Services has each service as compose has printed it.
 	Services map[string]json.RawMessage
@@ -41,8 +41,8 @@ type Model struct {
 	Err error
 }
 
-// Mount is a path of the host that a service mounts.
-type Mount struct {
+// composeMount is a path of the host that a service mounts.
+type composeMount struct {
 	Source             string
 	ReadOnly, IsSecret bool
 }
@@ -54,7 +54,7 @@ const (
 )
 
 // ask runs compose until it accepts the project, or nothing is left to try.
-func (p Project) ask(ctx context.Context) (m Model) {
+func (p ComposeProject) ask(ctx context.Context) (m composeModel) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var variables []string
@@ -78,7 +78,7 @@ func (p Project) ask(ctx context.Context) (m Model) {
 }
 
 // config runs `docker compose config`.
-func (p Project) config(ctx context.Context, flags, variables []string) (out []byte, read []string, err error) {
+func (p ComposeProject) config(ctx context.Context, flags, variables []string) (out []byte, read []string, err error) {
 	args := append([]string{"compose", "--project-name", p.Name, "--project-directory", p.Dir}, flags...)
 	for _, path := range p.Definitions {
 		args = append(args, "--file", startguard.CurrentPath(path))
@@ -92,7 +92,7 @@ func (p Project) config(ctx context.Context, flags, variables []string) (out []b
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=/root", "PWD=" + p.Dir}, variables...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // compose is a child of docker
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	opened, err := opens.Run(cmd)
+	opened, err := opens.runAndListOpens(cmd)
 	if said := strings.TrimSpace(stderr.String()); err != nil && said != "" {
 		err = errors.New(said[strings.LastIndexByte(said, '\n')+1:])
 	}
@@ -106,7 +106,7 @@ var programsOwn = []string{
 }
 
 // ownFiles returns those of the opened paths that belong to the project. compose begins with a definition.
-func (p Project) ownFiles(opened []string) (all []string) {
+func (p ComposeProject) ownFiles(opened []string) (all []string) {
 	for _, path := range opened {
 		if plain := strings.TrimSuffix(path, container.Retired); slices.Contains(p.Definitions, plain) {
 			all = append(all, plain)
@@ -122,7 +122,7 @@ func (p Project) ownFiles(opened []string) (all []string) {
 }
 
 // parse adds what `compose config` has printed.
-func (m *Model) parse(project string, out []byte) error {
+func (m *composeModel) parse(project string, out []byte) error {
 	var config struct {
 		Services map[string]struct {
 			Image   string
@@ -144,15 +144,15 @@ func (m *Model) parse(project string, out []byte) error {
 		}
 		for _, v := range s.Volumes {
 			if v.Type == "bind" {
-				m.Mounts = append(m.Mounts, Mount{Source: filepath.Clean(v.Source), ReadOnly: v.ReadOnly})
+				m.Mounts = append(m.Mounts, composeMount{Source: filepath.Clean(v.Source), ReadOnly: v.ReadOnly})
 			}
 		}
 	}
 	for _, files := range []map[string]struct{ File string }{config.Secrets, config.Configs} {
 		for _, f := range files {
-			m.Mounts = append(m.Mounts, Mount{Source: filepath.Clean(f.File), ReadOnly: true, IsSecret: true})
+			m.Mounts = append(m.Mounts, composeMount{Source: filepath.Clean(f.File), ReadOnly: true, IsSecret: true})
 		}
 	}
-	m.Mounts = slices.DeleteFunc(m.Mounts, func(m Mount) bool { return !filepath.IsAbs(m.Source) })
+	m.Mounts = slices.DeleteFunc(m.Mounts, func(m composeMount) bool { return !filepath.IsAbs(m.Source) })
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 )
 
 func TestTheModelHasImagesMountsAndContexts(t *testing.T) {
-	var m Model
+	var m composeModel
 	err := m.parse("shop", []byte(`{"services": {"web": {"build": {"context": "/srv/$$hop/web/"}, "volumes": [
 		{"type": "bind", "source": "/srv/$$hop/conf/", "read_only": true}, {"type": "volume", "source": "data"}]}},
 		"secrets": {"a": {"file": "/srv/key"}, "b": {"environment": "B"}}}`))
-	want := Model{Images: []string{"shop-web"}, Contexts: []string{"/srv/$hop/web"}, Mounts: []Mount{{"/srv/$hop/conf", true, false}, {"/srv/key", true, true}}}
+	want := composeModel{Images: []string{"shop-web"}, Contexts: []string{"/srv/$hop/web"}, Mounts: []composeMount{{"/srv/$hop/conf", true, false}, {"/srv/key", true, true}}}
 	if want.Services = m.Services; m.Services["web"] == nil {
 		t.Error("it lacks the service's text")
 	}
@@ -24,7 +24,7 @@ func TestTheModelHasImagesMountsAndContexts(t *testing.T) {
 }
 
 func TestWhatComposeReadsForItselfIsNotTheProjects(t *testing.T) {
-	p := Project{Definitions: []string{"/srv/shop/compose.yaml"}}
+	p := ComposeProject{Definitions: []string{"/srv/shop/compose.yaml"}}
 	got := p.ownFiles([]string{"/opt/plugin", "/srv/shop/compose.yaml.moved", "/etc/localtime", "/proc/self/cgroup", t.TempDir(), "/etc/shop/env", "/root/.docker/config.json"})
 	if !slices.Equal(got, []string{"/srv/shop/compose.yaml", "/etc/shop/env"}) {
 		t.Errorf("its files are %q", got)

@@ -22,8 +22,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Socket is where the host's containerd listens.
-const Socket = "/run/containerd/containerd.sock"
+// ContainerdSocket is where the host's containerd listens.
+const ContainerdSocket = "/run/containerd/containerd.sock"
 
 // ListenerOf returns the process that listens at a unix socket, or 0.
 func ListenerOf(socket string) int {

@@ -6,7 +6,7 @@
 // the restored tree to the runtime once the move is committed. Without drover it fails. Only questions about versions
 // and features reach the real CRIU.
 //
-// Main is the program; Dir is the worker's side.
+// Main is the program; ShimDir is the worker's side.
 package criushim
 
 import (
@@ -28,23 +28,23 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Name is the argv[0] under which drover's executable acts as the CRIU shim.
-const Name = "criu"
+// ShimName is the argv[0] under which drover's executable acts as the CRIU shim.
+const ShimName = "criu"
 
 // mostRequest bounds a runtime's request.
 const mostRequest = 1 << 20
 
-// Main answers one request of a runtime. args are those after the program's name. It returns the exit code.
-func Main(args []string) int {
+// ShimMain answers one request of a runtime. args are those after the program's name. It returns the exit code.
+func ShimMain(args []string) int {
 	first, _, _ := strings.Cut(os.Getenv("PATH"), ":")
-	if err := serve(Dir(first), args); err != nil {
+	if err := serve(ShimDir(first), args); err != nil {
 		fmt.Fprintln(os.Stderr, "drover, standing in for criu:", err)
 		return 1
 	}
 	return 0
 }
 
-func serve(dir Dir, args []string) error {
+func serve(dir ShimDir, args []string) error {
 	if len(args) != 2 || args[0] != "swrk" {
 		return errors.New("only a container's runtime starts it")
 	}
@@ -59,7 +59,7 @@ func serve(dir Dir, args []string) error {
 	}
 	kind := req.GetType()
 	if (kind == rpc.CriuReqType_VERSION || kind == rpc.CriuReqType_FEATURE_CHECK) && !req.GetKeepOpen() {
-		return syscall.Exec(dir.real(), append([]string{Name}, args...), os.Environ())
+		return syscall.Exec(dir.real(), append([]string{ShimName}, args...), os.Environ())
 	}
 	if _, err := runtime.receive(0); err != nil {
 		return err
@@ -78,12 +78,12 @@ func serve(dir Dir, args []string) error {
 }
 
 // restore returns when drover has rebuilt and released the tree.
-func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp, error) {
+func restore(dir ShimDir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp, error) {
 	parent, err := proc.Stat(os.Getppid())
 	if err != nil {
 		return nil, err
 	}
-	conn, err := dir.Call(Request{Root: filepath.Clean(opts.GetRoot()), Runtime: parent.Pid})
+	conn, err := dir.Call(ShimRequest{Root: filepath.Clean(opts.GetRoot()), Runtime: parent.Pid})
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp,
 }
 
 // Call connects to the worker that waits in Await, and tells it that a runtime has asked for a restore.
-func (d Dir) Call(req Request) (conn *net.UnixConn, err error) {
+func (d ShimDir) Call(req ShimRequest) (conn *net.UnixConn, err error) {
 	if err := d.atSocket(func(a *net.UnixAddr) (err error) {
 		conn, err = net.DialUnix(a.Net, nil, a)
 		return err
@@ -119,7 +119,7 @@ func (d Dir) Call(req Request) (conn *net.UnixConn, err error) {
 }
 
 // ReadTerms waits for the worker's answer to Call.
-func ReadTerms(conn *net.UnixConn) (terms Terms, err error) {
+func ReadTerms(conn *net.UnixConn) (terms ShimTerms, err error) {
 	if err := receive(conn, &terms); err != nil {
 		return terms, fmt.Errorf("the restore was called off: %w", err)
 	}

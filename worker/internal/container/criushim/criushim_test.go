@@ -28,7 +28,7 @@ func TestWithoutDroverOnlyADumpThatChangesNothingSucceeds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		failed := serve(Dir(t.TempDir()), []string{"swrk", strconv.Itoa(ends[1])})
+		failed := serve(ShimDir(t.TempDir()), []string{"swrk", strconv.Itoa(ends[1])})
 		var resp rpc.CriuResp
 		b = make([]byte, 100)
 		n, err := unix.Read(ends[0], b)

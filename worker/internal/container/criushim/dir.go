@@ -15,24 +15,24 @@ import (
 	"drover/internal/linux/fdpass"
 )
 
-// Dir is a directory, 0700, that has the CRIU shim and its socket. It goes first in the PATH of a container's manager.
-type Dir string
+// ShimDir is a directory, 0700, that has the CRIU shim and its socket. It goes first in the PATH of a container's manager.
+type ShimDir string
 
-// Request describes the restore that a runtime asked the CRIU shim for.
-type Request struct {
+// ShimRequest describes the restore that a runtime asked the CRIU shim for.
+type ShimRequest struct {
 	Root    string // where the runtime has mounted the container's root
 	Runtime int    // its pid; it has the container's standard streams
 }
 
-// Terms are the worker's answer to a Request. Afterwards the same socket serves as an engine.Launcher.
-type Terms struct {
+// ShimTerms are the worker's answer to a ShimRequest. Afterwards the same socket serves as an engine.Launcher.
+type ShimTerms struct {
 	Manager int // pid of the command that waits for the runtime; its death cancels the restore
 }
 
-func (d Dir) real() string { return filepath.Join(string(d), "real-criu") }
+func (d ShimDir) real() string { return filepath.Join(string(d), "real-criu") }
 
 // Make creates the directory, and replaces an earlier one. criu is the path of the real CRIU, or "" to search PATH.
-func (d Dir) Make(criu string) error {
+func (d ShimDir) Make(criu string) error {
 	own, err := os.Executable()
 	if err == nil {
 		_, err = exec.LookPath(own) // a runtime would pass over a link that leads nowhere
@@ -42,7 +42,7 @@ func (d Dir) Make(criu string) error {
 	}
 	if err == nil {
 		err = errors.Join(os.RemoveAll(string(d)), os.MkdirAll(string(d), 0o700),
-			os.Symlink(own, filepath.Join(string(d), Name)), os.Symlink(criu, d.real()))
+			os.Symlink(own, filepath.Join(string(d), ShimName)), os.Symlink(criu, d.real()))
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "set up the stand-in for criu: %w", err)
@@ -52,7 +52,7 @@ func (d Dir) Make(criu string) error {
 
 // atSocket calls f with the socket's address. An address may have at most 107 bytes, so it leads through a descriptor
 // of the directory.
-func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
+func (d ShimDir) atSocket(f func(*net.UnixAddr) error) error {
 	dir, err := os.Open(string(d))
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
 
 // Await calls start, which makes a runtime restore a container, and returns once the CRIU shim is waiting. Closing the
 // connection fails that restore.
-func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn, req Request, err error) {
+func (d ShimDir) Await(ctx context.Context, start func() error) (conn *net.UnixConn, req ShimRequest, err error) {
 	err = d.atSocket(func(a *net.UnixAddr) error {
 		l, err := net.ListenUnix(a.Net, a)
 		if err != nil {
@@ -91,7 +91,7 @@ func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn,
 // receive reads one packet.
 func receive(conn net.Conn, v any) error {
 	b := make([]byte, 32<<10)
-	n, err := fdpass.Read(conn, b)
+	n, err := fdpass.ReadMessage(conn, b)
 	if err != nil {
 		return err
 	}

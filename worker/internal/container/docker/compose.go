@@ -230,7 +230,7 @@ func removeHostFiles(ctx context.Context, c container.Container, others []docker
 }
 
 // Depart retires the compose files of a container that has moved away and was removed, unless they leave with it.
-func (d manager) Depart(ctx context.Context, c container.Container) error {
+func (d dockerManager) Depart(ctx context.Context, c container.Container) error {
 	if len(c.Definitions) == 0 {
 		return nil
 	}

@@ -29,15 +29,15 @@ import (
 
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
-	var m manager
+	var m dockerManager
 	return container.Manager{
 		Name: workload.Docker, CgroupMark: "/docker", HasCommand: true,
 		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m.projects(), HoldChecks: m.holdChecks, Log: logReader,
 	}
 }
 
-// manager implements the parts of container.Manager, except for Projects.
-type manager struct{}
+// dockerManager implements the parts of container.Manager, except for Projects.
+type dockerManager struct{}
 
 // Annotations of a container that drover has created.
 const (
@@ -116,7 +116,7 @@ func containerAt(name string, more ...string) string {
 	return "/containers/" + url.PathEscape(name) + strings.Join(more, "")
 }
 
-func (manager) inspect(ctx context.Context, name string) (dockerContainer, error) {
+func (dockerManager) inspect(ctx context.Context, name string) (dockerContainer, error) {
 	i, err := dockerapi.Get[dockerContainer](ctx, containerAt(name, "/json"))
 	if container.IsMissing(err) {
 		err = errs.New(errs.NotFound, "docker has no container %s on this host", name).WithNext("list them with `docker ps`")
@@ -125,7 +125,7 @@ func (manager) inspect(ctx context.Context, name string) (dockerContainer, error
 }
 
 // Inspect implements container.Runner.
-func (d manager) Inspect(ctx context.Context, name string) (container.Container, error) {
+func (d dockerManager) Inspect(ctx context.Context, name string) (container.Container, error) {
 	i, err := d.inspect(ctx, name)
 	if err != nil {
 		return container.Container{}, err
@@ -133,7 +133,7 @@ func (d manager) Inspect(ctx context.Context, name string) (container.Container,
 	return d.container(ctx, i)
 }
 
-func (d manager) container(ctx context.Context, i dockerContainer) (container.Container, error) {
+func (d dockerManager) container(ctx context.Context, i dockerContainer) (container.Container, error) {
 	c := container.Container{
 		Manager: workload.Docker, Name: i.name(), ID: i.ID, Image: strings.TrimPrefix(i.Image, "sha256:"), Runtime: "runc",
 		Home: filepath.Dir(i.HostnamePath), Layer: i.GraphDriver.Data.UpperDir, Networks: i.bridges(), Definitions: definitionsIn(i.Config.Labels),
@@ -194,13 +194,13 @@ func (l dockerListed) hasVolume(name string) bool {
 }
 
 // list returns this host's containers, also those that have ended, except for those with certain ids.
-func (manager) list(ctx context.Context, but ...string) ([]dockerListed, error) {
+func (dockerManager) list(ctx context.Context, but ...string) ([]dockerListed, error) {
 	all, err := dockerapi.Get[[]dockerListed](ctx, "/containers/json?all=1")
 	return slices.DeleteFunc(all, func(l dockerListed) bool { return slices.Contains(but, l.ID) }), err
 }
 
 // Names implements container.Runner.
-func (d manager) Names(ctx context.Context) (map[string]string, error) {
+func (d dockerManager) Names(ctx context.Context) (map[string]string, error) {
 	all, err := d.list(ctx)
 	names := map[string]string{}
 	for _, l := range all {
@@ -210,7 +210,7 @@ func (d manager) Names(ctx context.Context) (map[string]string, error) {
 }
 
 // find returns docker's description of a container, and the Container that follows from it.
-func (d manager) find(ctx context.Context, id string) (i dockerContainer, c container.Container, err error) {
+func (d dockerManager) find(ctx context.Context, id string) (i dockerContainer, c container.Container, err error) {
 	if i, err = d.inspect(ctx, id); err == nil {
 		c, err = d.container(ctx, i)
 	}
@@ -224,12 +224,12 @@ func parsePolicy(policy string) container.RestartPolicy {
 	return container.RestartPolicy{Name: name, MaximumRetryCount: retries}
 }
 
-func (manager) setPolicy(ctx context.Context, id, policy string) error {
+func (dockerManager) setPolicy(ctx context.Context, id, policy string) error {
 	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/update"), map[string]any{"RestartPolicy": parsePolicy(policy)}, nil)
 }
 
 // Disarm implements container.Runner.
-func (d manager) Disarm(ctx context.Context, id string) error {
+func (d dockerManager) Disarm(ctx context.Context, id string) error {
 	i, c, err := d.find(ctx, id)
 	policy := i.HostConfig.RestartPolicy.String()
 	if container.IsMissing(err) || err == nil && policy == "" {
@@ -245,7 +245,7 @@ func (d manager) Disarm(ctx context.Context, id string) error {
 }
 
 // Rearm implements container.Runner.
-func (d manager) Rearm(ctx context.Context, id string) (string, error) {
+func (d dockerManager) Rearm(ctx context.Context, id string) (string, error) {
 	i, c, err := d.find(ctx, id)
 	if container.IsMissing(err) {
 		return "no", nil
@@ -266,7 +266,7 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 }
 
 // Start implements container.Runner.
-func (d manager) Start(ctx context.Context, id string) error {
+func (d dockerManager) Start(ctx context.Context, id string) error {
 	err := d.startProgram(ctx, id)
 	if container.IsMissing(err) { // the message becomes the cause of an end, which has no place for advice
 		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the service", err)
@@ -275,7 +275,7 @@ func (d manager) Start(ctx context.Context, id string) error {
 }
 
 // StartDisarmed implements container.Runner.
-func (d manager) StartDisarmed(ctx context.Context, id string) error {
+func (d dockerManager) StartDisarmed(ctx context.Context, id string) error {
 	c, err := d.Inspect(ctx, id)
 	if err == nil {
 		err = d.unblock(c)
@@ -287,7 +287,7 @@ func (d manager) StartDisarmed(ctx context.Context, id string) error {
 }
 
 // Stop implements container.Runner.
-func (d manager) Stop(ctx context.Context, id string) error {
+func (d dockerManager) Stop(ctx context.Context, id string) error {
 	i, err := d.inspect(ctx, id)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Timeout+time.Duration(max(0, i.Config.StopTimeout))*time.Second)
@@ -306,12 +306,12 @@ type dockerImage struct {
 	Config      struct{ Labels map[string]string }
 }
 
-func (manager) image(ctx context.Context, name string) (dockerImage, error) {
+func (dockerManager) image(ctx context.Context, name string) (dockerImage, error) {
 	return dockerapi.Get[dockerImage](ctx, "/images/"+url.PathEscape(name)+"/json")
 }
 
 // HasImage implements container.Images.
-func (d manager) HasImage(ctx context.Context, id string) (bool, error) {
+func (d dockerManager) HasImage(ctx context.Context, id string) (bool, error) {
 	_, err := d.imageOrStandIn(ctx, id)
 	if container.IsMissing(err) {
 		return false, nil
@@ -320,12 +320,12 @@ func (d manager) HasImage(ctx context.Context, id string) (bool, error) {
 }
 
 // SaveImage implements container.Images. The archive has no names, so that loading it takes none from another image.
-func (d manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
+func (d dockerManager) SaveImage(ctx context.Context, id string, to io.Writer) error {
 	return d.SaveImages(ctx, []string{id}, to)
 }
 
 // SaveImages implements container.Projects.
-func (d manager) SaveImages(ctx context.Context, ids []string, to io.Writer) error {
+func (d dockerManager) SaveImages(ctx context.Context, ids []string, to io.Writer) error {
 	query := url.Values{}
 	for _, id := range ids {
 		image, err := d.imageToSave(ctx, id)
@@ -344,7 +344,7 @@ func (d manager) SaveImages(ctx context.Context, ids []string, to io.Writer) err
 }
 
 // LoadImage implements container.Images.
-func (d manager) LoadImage(ctx context.Context, id string, from io.Reader) error {
+func (d dockerManager) LoadImage(ctx context.Context, id string, from io.Reader) error {
 	if err := dockerapi.Load(ctx, from); err != nil {
 		return err
 	}
@@ -352,7 +352,11 @@ func (d manager) LoadImage(ctx context.Context, id string, from io.Reader) error
 }
 
 // BlockStarts implements container.Runner. docker has no option to refuse a start, but each start writes a file.
-func (manager) BlockStarts(c container.Container) error { return startguard.BlockFile(c.BlockPath()) }
+func (dockerManager) BlockStarts(c container.Container) error {
+	return startguard.BlockFile(c.BlockPath())
+}
 
-// unblock undoes BlockStarts, and the block that startguard.Pin sets up at a boot.
-func (manager) unblock(c container.Container) error { return startguard.UnblockFile(c.BlockPath()) }
+// unblock undoes BlockStarts, and the block that startguard.PinStarts sets up at a boot.
+func (dockerManager) unblock(c container.Container) error {
+	return startguard.UnblockFile(c.BlockPath())
+}

@@ -88,9 +88,9 @@ func TestABarKeepsTheFileThatTheContainerHasMounted(t *testing.T) {
 	write(t, file, "db")
 	mounted, _ := os.Stat(file)
 	for _, blocked := range []bool{true, true, false, false} {
-		change := manager{}.unblock
+		change := dockerManager{}.unblock
 		if blocked {
-			change = manager{}.BlockStarts
+			change = dockerManager{}.BlockStarts
 		}
 		if err := change(c); err != nil {
 			t.Fatal(err)

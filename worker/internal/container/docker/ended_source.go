@@ -171,7 +171,7 @@ func (d projects) HandOver(ctx context.Context, c container.Container, rest *con
 
 // removeEnded removes the ended containers that have left with c, and returns their networks.
 func (d projects) removeEnded(ctx context.Context, c container.Container) (networks []string, err error) {
-	for _, e := range startguard.Ended(c) {
+	for _, e := range startguard.EndedContainers(c) {
 		i, err := d.inspect(ctx, e.ID)
 		if container.IsMissing(err) || i.lives() {
 			continue

@@ -34,7 +34,7 @@ func (h healthCheck) longestExec() time.Duration {
 
 // holdChecks is container.Manager.HoldChecks. It treats `docker exec` like a check, also in a container that has none,
 // because runc refuses to start a process in a frozen cgroup.
-func (d manager) holdChecks(ctx context.Context, id, group string) (release func(), err error) {
+func (d dockerManager) holdChecks(ctx context.Context, id, group string) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, longestCheck)
 	defer cancel()
 	i, c, err := d.find(ctx, id)

@@ -41,7 +41,7 @@ func (i dockerImage) created() time.Time {
 }
 
 // namedImages returns the images that have these names here.
-func (d manager) namedImages(ctx context.Context, names []string) (map[string]workerapi.Image, error) {
+func (d dockerManager) namedImages(ctx context.Context, names []string) (map[string]workerapi.Image, error) {
 	all := map[string]workerapi.Image{}
 	for _, name := range sortedSet(names) {
 		switch image, err := d.image(ctx, name); {
@@ -64,7 +64,7 @@ func (p parts) imageNames() []string {
 }
 
 // otherUser returns the name of a container that has an image, or "". Those of one project count only while they run.
-func (d manager) otherUser(ctx context.Context, project string, image dockerImage) (string, error) {
+func (d dockerManager) otherUser(ctx context.Context, project string, image dockerImage) (string, error) {
 	all, err := d.list(ctx)
 	for _, l := range all {
 		if l.ImageID == image.ID && (l.Labels[projectLabel] != project || l.runs()) {
@@ -76,7 +76,7 @@ func (d manager) otherUser(ctx context.Context, project string, image dockerImag
 
 // nameImage gives a name to an image if it may have it, and returns the reference with which to create a container: the
 // name, or else the id. A container outside a project takes only a free name.
-func (d manager) nameImage(ctx context.Context, project, id, name string) (string, error) {
+func (d dockerManager) nameImage(ctx context.Context, project, id, name string) (string, error) {
 	own, err := d.imageOrStandIn(ctx, id)
 	if err != nil || own.isStandIn() {
 		return own.ID, err
@@ -100,7 +100,7 @@ func (d manager) nameImage(ctx context.Context, project, id, name string) (strin
 
 // checkImageNames says what becomes of the names of a project's images here. It also returns the size of those that are
 // missing, without the container's own.
-func (d manager) checkImageNames(ctx context.Context, c *workerapi.Container) (found container.Findings, bytes int64, err error) {
+func (d dockerManager) checkImageNames(ctx context.Context, c *workerapi.Container) (found container.Findings, bytes int64, err error) {
 	for _, name := range sortedKeys(c.Images) {
 		want := c.Images[name]
 		if has, _ := d.HasImage(ctx, want.ID); !has && want.ID != c.Image { // the next call fails too

@@ -96,7 +96,7 @@ const ownerWithin = 30 * time.Minute
 
 // awaitOwner waits until a container can join the network of its owner on this host, and notes that one's id in r. The
 // caller runs done, which is idempotent, once its placeholder has started.
-func (d manager) awaitOwner(ctx context.Context, r *dockerRecords, afresh bool) (done func() error, err error) {
+func (d dockerManager) awaitOwner(ctx context.Context, r *dockerRecords, afresh bool) (done func() error, err error) {
 	done = func() error { return nil }
 	if r.NetworkOf == "" {
 		return done, nil
@@ -137,7 +137,7 @@ func isBrief(dir string) bool {
 
 // provideNetwork starts a placeholder in an owner that waits for its first start, until done is called. dir is the owner's
 // placeholder.Dir, which the caller has put into briefPlaceholders.
-func (d manager) provideNetwork(ctx context.Context, owner container.Container, dir string) (done func() error, err error) {
+func (d dockerManager) provideNetwork(ctx context.Context, owner container.Container, dir string) (done func() error, err error) {
 	end := func() error {
 		defer briefPlaceholders.Delete(dir)
 		var exit struct{}
@@ -149,7 +149,7 @@ func (d manager) provideNetwork(ctx context.Context, owner container.Container, 
 	if err != nil {
 		return nil, errors.Join(err, end())
 	}
-	conn, _, err := criushim.Dir(dir).Await(ctx, func() error { return d.startNow(ctx, owner.ID) })
+	conn, _, err := criushim.ShimDir(dir).Await(ctx, func() error { return d.startNow(ctx, owner.ID) })
 	if err != nil {
 		return nil, errors.Join(errs.Wrap(err, "set up the network of container %s", owner.Name), end())
 	}

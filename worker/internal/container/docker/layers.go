@@ -14,7 +14,7 @@ import (
 
 // Layers implements container.Images. It unpacks the image, because containerd's store does not expose the directories
 // of its layers.
-func (d manager) Layers(ctx context.Context, image, spare string) ([]string, error) {
+func (d dockerManager) Layers(ctx context.Context, image, spare string) ([]string, error) {
 	archive, root, init := filepath.Join(spare, "image.tar"), filepath.Join(spare, "root"), filepath.Join(spare, "init")
 	defer os.Remove(archive)
 	var disk unix.Statfs_t

@@ -113,7 +113,7 @@ func (h dockerHost) relink(ctx context.Context, n dockerNetwork) error {
 }
 
 // unfix takes the fixed addresses from a container that has ended, and reports whether it had any.
-func (d manager) unfix(ctx context.Context, id string) (had bool, err error) {
+func (d dockerManager) unfix(ctx context.Context, id string) (had bool, err error) {
 	r, err := recordsOf(ctx, id)
 	if err != nil || r.is.State.Running {
 		return false, err

@@ -212,7 +212,7 @@ func (l *jsonLog) replay(stdout, stderr io.Writer) error {
 }
 
 // AwaitLog implements container.Mover.
-func (manager) AwaitLog(ctx context.Context, c container.Container) {
+func (dockerManager) AwaitLog(ctx context.Context, c container.Container) {
 	if c.Log != "" {
 		containerd.AwaitLog(ctx, c, dockerapi.Daemon)
 	}

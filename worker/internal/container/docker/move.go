@@ -27,13 +27,13 @@ import (
 )
 
 // Export implements container.Mover.
-func (d manager) Export(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
+func (d dockerManager) Export(ctx context.Context, c container.Container, _ criushim.ShimDir) (container.Records, error) {
 	r, policy, err := d.export(ctx, c, false)
 	return r, cmp.Or(err, startguard.StillDisarmed(policy))
 }
 
 // Save implements container.Restorer.
-func (d manager) Save(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
+func (d dockerManager) Save(ctx context.Context, c container.Container, _ criushim.ShimDir) (container.Records, error) {
 	r, policy, err := d.export(ctx, c, true)
 	if r.Restart = cmp.Or(policy, r.Restart); err == nil && startguard.HasPin(c.ID) {
 		err = startguard.SetEnded(c, endedIDs(r.Rest))
@@ -42,7 +42,7 @@ func (d manager) Save(ctx context.Context, c container.Container, _ criushim.Dir
 }
 
 // describe returns the records of a container and its networks.
-func (d manager) describe(ctx context.Context, id string) (all dockerRecords, err error) {
+func (d dockerManager) describe(ctx context.Context, id string) (all dockerRecords, err error) {
 	if all.Container, err = dockerapi.Get[json.RawMessage](ctx, containerAt(id, "/json")); err == nil {
 		err = json.Unmarshal(all.Container, &all.is)
 	}
@@ -60,7 +60,7 @@ func (d manager) describe(ctx context.Context, id string) (all dockerRecords, er
 }
 
 // export returns a running container's records, and its restart policy unless it is disarmed.
-func (d manager) export(ctx context.Context, c container.Container, isPoint bool) (r container.Records, policy string, err error) {
+func (d dockerManager) export(ctx context.Context, c container.Container, isPoint bool) (r container.Records, policy string, err error) {
 	all, err := d.describe(ctx, c.ID)
 	if err == nil {
 		r.JoinedBy, err = d.noteNeighbours(ctx, c, &all)
@@ -92,7 +92,7 @@ func (d manager) export(ctx context.Context, c container.Container, isPoint bool
 }
 
 // create makes the container, its networks and its volumes, and returns its id.
-func (d manager) create(ctx context.Context, c container.Container, r container.Records, from dockerRecords, afresh bool) (string, error) {
+func (d dockerManager) create(ctx context.Context, c container.Container, r container.Records, from dockerRecords, afresh bool) (string, error) {
 	networking.Lock() // also because another member may have another image of the same name
 	defer networking.Unlock()
 	image, err := d.nameImage(ctx, projectIn(from.is.Config.Labels).Name, c.Image, from.is.imageName())
@@ -118,14 +118,14 @@ func (d manager) create(ctx context.Context, c container.Container, r container.
 }
 
 // Import implements container.Mover.
-func (d manager) Import(ctx context.Context, c container.Container, r container.Records, _ criushim.Dir) (*container.Arrival, error) {
+func (d dockerManager) Import(ctx context.Context, c container.Container, r container.Records, _ criushim.ShimDir) (*container.Arrival, error) {
 	return d.startPlaceholder(ctx, c, r, false)
 }
 
 // startPlaceholder creates a container with drover's runtime and starts it. The start runs no program: it only creates
 // the placeholder process that the restored tree replaces. afresh says that no tree will come, so the container may get
 // other addresses.
-func (d manager) startPlaceholder(ctx context.Context, planned container.Container, r container.Records, afresh bool) (*container.Arrival, error) {
+func (d dockerManager) startPlaceholder(ctx context.Context, planned container.Container, r container.Records, afresh bool) (*container.Arrival, error) {
 	from, err := parseRecords(r)
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	if err != nil {
 		return nil, errs.New(errs.Failed, "put the container's log in place: %w", err)
 	}
-	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.startNow(ctx, id) })
+	conn, req, err := criushim.ShimDir(dir).Await(ctx, func() error { return d.startNow(ctx, id) })
 	if err != nil {
 		return nil, errs.Wrap(err, "prepare container %s for its processes", planned.Name)
 	}
@@ -196,7 +196,7 @@ func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
 
 // Create implements container.Restorer by starting a placeholder, putting the files in place, and letting the
 // placeholder end.
-func (d manager) Create(ctx context.Context, planned container.Container, r container.Records, _ criushim.Dir) (container.Container, error) {
+func (d dockerManager) Create(ctx context.Context, planned container.Container, r container.Records, _ criushim.ShimDir) (container.Container, error) {
 	briefPlaceholders.Store(planned.Staged(""), true)
 	defer briefPlaceholders.Delete(planned.Staged(""))
 	a, err := d.startPlaceholder(ctx, planned, r, true)
@@ -219,13 +219,13 @@ func (d manager) Create(ctx context.Context, planned container.Container, r cont
 }
 
 // Settle implements container.Mover.
-func (manager) Settle(ctx context.Context, c container.Container) error {
+func (dockerManager) Settle(ctx context.Context, c container.Container) error {
 	return placeholder.Dir(c.Staged("")).Settle(ctx)
 }
 
 // Remove implements container.Mover. It also removes the networks and the files that came with the container, unless another uses
 // them.
-func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.Dir) error {
+func (d dockerManager) Remove(ctx context.Context, c container.Container, _ criushim.ShimDir) error {
 	if c.IsPlanned() {
 		i, err := d.inspect(ctx, c.Name)
 		if err != nil && !container.IsMissing(err) {
@@ -256,7 +256,7 @@ func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.D
 }
 
 // remove removes a container, if it is there.
-func (manager) remove(ctx context.Context, id string) error {
+func (dockerManager) remove(ctx context.Context, id string) error {
 	err := dockerapi.Change(ctx, http.MethodDelete, containerAt(id, "?force=1"), nil, nil)
 	if err != nil && errs.KindOf(err) == errs.Conflict { // docker is removing it, because of --rm
 		var end struct{}
@@ -265,12 +265,12 @@ func (manager) remove(ctx context.Context, id string) error {
 	if err != nil && !container.IsMissing(err) {
 		return err
 	}
-	return startguard.Unpin(id)
+	return startguard.UnpinStarts(id)
 }
 
 // Displace implements container.Restorer. containerd's image store does not tell where a writable layer is, so the whole root is kept
 // as an archive.
-func (d manager) Displace(ctx context.Context, id, store string, _ criushim.Dir) (aside string, err error) {
+func (d dockerManager) Displace(ctx context.Context, id, store string, _ criushim.ShimDir) (aside string, err error) {
 	c, err := d.Inspect(ctx, id)
 	if container.IsMissing(err) {
 		return "", nil
@@ -297,7 +297,7 @@ func (d manager) Displace(ctx context.Context, id, store string, _ criushim.Dir)
 	return aside, d.remove(ctx, id)
 }
 
-func (manager) download(ctx context.Context, path, file string) error {
+func (dockerManager) download(ctx context.Context, path, file string) error {
 	from, err := dockerapi.Stream(ctx, http.MethodGet, path, "", nil)
 	if err != nil {
 		return err

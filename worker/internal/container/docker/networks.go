@@ -61,7 +61,7 @@ type dockerSubnet struct {
 
 func networkAt(name string) string { return "/networks/" + url.PathEscape(name) }
 
-func (manager) network(ctx context.Context, name string) (dockerNetwork, error) {
+func (dockerManager) network(ctx context.Context, name string) (dockerNetwork, error) {
 	return dockerapi.Get[dockerNetwork](ctx, networkAt(name))
 }
 
@@ -93,7 +93,7 @@ type dockerHost struct {
 	own        []netip.Prefix
 }
 
-func (d manager) host(ctx context.Context, but ...string) (h dockerHost, err error) {
+func (d dockerManager) host(ctx context.Context, but ...string) (h dockerHost, err error) {
 	if h.networks, err = dockerapi.Get[[]dockerNetwork](ctx, "/networks"); err != nil {
 		return h, err
 	}
@@ -176,7 +176,7 @@ func addressesIn(prefixes []netip.Prefix) (all []netip.Addr) {
 
 // checkNetworks checks that the container can keep its addresses. old is the id of the stopped container that it
 // replaces, or "". afresh says that no tree is restored into it, so it may get other addresses.
-func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old string, afresh bool) (found container.Findings, err error) {
+func (d dockerManager) checkNetworks(ctx context.Context, c *workerapi.Container, old string, afresh bool) (found container.Findings, err error) {
 	h, err := d.host(ctx, old)
 	if err != nil {
 		return nil, err
@@ -215,7 +215,7 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 }
 
 // noteNeighbours adds to a container's records what they need of other containers, and returns Records.JoinedBy.
-func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *dockerRecords) (joinedBy []string, err error) {
+func (d dockerManager) noteNeighbours(ctx context.Context, c container.Container, r *dockerRecords) (joinedBy []string, err error) {
 	if id := r.is.networkOwner(); id != "" {
 		owner, err := d.inspect(ctx, id)
 		r.NetworkOf, r.Hashed = owner.name(), r.is.hashedText(ctx, c)
@@ -243,7 +243,7 @@ func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *d
 
 // joinLocked creates the networks of an incoming container, and returns the EndpointsConfig for docker's create call.
 // The caller holds the lock networking.
-func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh bool) (map[string]object, error) {
+func (d dockerManager) joinLocked(ctx context.Context, r dockerRecords, afresh bool) (map[string]object, error) {
 	links := map[string]object{}
 	for _, n := range r.Networks {
 		if links[n.Name] = r.link(n, nil); n.Name == defaultBridge {
@@ -280,7 +280,7 @@ func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh bool) (
 
 // provide sees to it that this host has the source's network n, in which a container can have the link was. Unless
 // containers run in the network, it then hands out none of the taken addresses.
-func (d manager) provide(ctx context.Context, h dockerHost, n dockerNetwork, was dockerEndpoint, taken []netip.Addr) error {
+func (d dockerManager) provide(ctx context.Context, h dockerHost, n dockerNetwork, was dockerEndpoint, taken []netip.Addr) error {
 	own := addressesIn(was.addresses())
 	if len(taken) == 0 { // an earlier release has written the records
 		taken = own
@@ -298,7 +298,7 @@ func (d manager) provide(ctx context.Context, h dockerHost, n dockerNetwork, was
 }
 
 // makeElsewhere creates the source's network n with other subnets, which are none of those in beside either.
-func (d manager) makeElsewhere(ctx context.Context, h dockerHost, n dockerNetwork, beside []dockerNetwork) error {
+func (d dockerManager) makeElsewhere(ctx context.Context, h dockerHost, n dockerNetwork, beside []dockerNetwork) error {
 	info, err := d.info(ctx)
 	if err != nil {
 		return err
@@ -336,7 +336,7 @@ func refusesWish(ctx context.Context, network string, addresses []netip.Addr) bo
 }
 
 // makeNetwork creates a network. again says that it replaces one in which no container runs.
-func (manager) makeNetwork(ctx context.Context, n dockerNetwork, again bool) error {
+func (dockerManager) makeNetwork(ctx context.Context, n dockerNetwork, again bool) error {
 	if again {
 		if err := dockerapi.Change(ctx, http.MethodDelete, networkAt(n.Name), nil, nil); err != nil {
 			return err
@@ -350,7 +350,7 @@ func (manager) makeNetwork(ctx context.Context, n dockerNetwork, again bool) err
 }
 
 // leaveNetworks removes the networks of a container that is gone, if they have existed for it alone.
-func (d manager) leaveNetworks(ctx context.Context, names []string) error {
+func (d dockerManager) leaveNetworks(ctx context.Context, names []string) error {
 	networking.Lock()
 	defer networking.Unlock()
 	h, err := d.host(ctx)

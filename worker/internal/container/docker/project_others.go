@@ -44,7 +44,7 @@ func (d projects) othersOf(ctx context.Context, c container.Container, isPoint b
 	}
 	others := &projectOthers{Names: map[string][]string{}}
 	for _, path := range c.Definitions {
-		others.Names[path] = startguard.Away(path)
+		others.Names[path] = startguard.RetiredContainers(path)
 	}
 	for _, l := range listed {
 		if !l.isServiceOf(c.Compose.Project) || !l.runs() || isPoint && all.Await(project.Of(l.Labels), project.Completed) {

@@ -19,22 +19,22 @@ import (
 )
 
 // projects implements container.Projects.
-type projects struct{ manager }
+type projects struct{ dockerManager }
 
-func (d manager) projects() projects { return projects{d} }
+func (d dockerManager) projects() projects { return projects{d} }
 
 // parts sorts what a compose project has on this host into start files and volumes. It is zero for no project.
 type parts struct {
-	compose.Project
-	compose.Model
+	compose.ComposeProject
+	compose.composeModel
 	running, ended []dockerListed // the project's, by name
 	carrier        string         // see carrierAmong; "" while the project is apart
 	mounted        []string       // the small files among the bind mounts
 	binds          []string       // the sources of the bind mounts that move as volumes
 }
 
-func projectIn(labels map[string]string) compose.Project {
-	return compose.Project{
+func projectIn(labels map[string]string) compose.ComposeProject {
+	return compose.ComposeProject{
 		Name: labels[projectLabel], Dir: labels[projectLabel+".working_dir"],
 		Definitions: definitionsIn(labels), EnvFiles: filesIn(labels[projectLabel+".environment_file"]),
 	}
@@ -48,7 +48,7 @@ func (l dockerListed) isServiceOf(project string) bool {
 
 // partsOf returns the parts of a container's project.
 func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err error) {
-	if p.Project = projectIn(i.Config.Labels); !filepath.IsAbs(p.Dir) {
+	if p.ComposeProject = projectIn(i.Config.Labels); !filepath.IsAbs(p.Dir) {
 		return parts{}, nil
 	}
 	all, err := d.list(ctx)
@@ -72,7 +72,7 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 			}
 		}
 	}
-	if p.Model = p.Project.Model(ctx); !p.isApart() {
+	if p.composeModel = p.ComposeProject.Model(ctx); !p.isApart() {
 		p.carrier = carrierAmong(p.running, filepath.Dir(filepath.Dir(i.HostnamePath)))
 	}
 	p.sortMounts()
@@ -82,7 +82,7 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 // isApart reports whether a container of the project has left this host. What looks idle here may then be its old data.
 func (p parts) isApart() bool {
 	return slices.ContainsFunc(p.Definitions, func(path string) bool {
-		return slices.ContainsFunc(startguard.Away(path), func(name string) bool {
+		return slices.ContainsFunc(startguard.RetiredContainers(path), func(name string) bool {
 			return startguard.HasLeft(path, name) && !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.name() == name })
 		})
 	})
@@ -91,7 +91,7 @@ func (p parts) isApart() bool {
 // isPartial reports whether a container of the project has not come to this host with the others.
 func (p parts) isPartial() bool {
 	return slices.ContainsFunc(p.Definitions, func(path string) bool {
-		return slices.ContainsFunc(startguard.Away(path), func(name string) bool { return !startguard.HasLeft(path, name) })
+		return slices.ContainsFunc(startguard.RetiredContainers(path), func(name string) bool { return !startguard.HasLeft(path, name) })
 	})
 }
 
@@ -120,7 +120,7 @@ func (p *parts) sortMounts() {
 	for _, l := range slices.Concat(p.running, p.ended) {
 		for _, m := range l.Mounts {
 			if m.Type == "bind" {
-				all = append(all, compose.Mount{Source: filepath.Clean(m.Source), ReadOnly: !m.RW, IsSecret: mounts.Below("/run/secrets", m.Destination)})
+				all = append(all, compose.composeMount{Source: filepath.Clean(m.Source), ReadOnly: !m.RW, IsSecret: mounts.Below("/run/secrets", m.Destination)})
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func TestAProjectsMountsAreSortedIntoFilesAndVolumes(t *testing.T) {
 		}
 		return l
 	}
-	p := parts{Project: compose.Project{Dir: top + "/shop"}, running: []dockerListed{
+	p := parts{ComposeProject: compose.ComposeProject{Dir: top + "/shop"}, running: []dockerListed{
 		binds(true, "data", "written", "common", "common.db", "disk", "etc", "../outside"), binds(true, "data/inner", "common", "common.db"),
 		binds(false, "conf", "conf/f", "read", "media"),
 	}}
@@ -42,7 +42,7 @@ func TestAProjectsMountsAreSortedIntoFilesAndVolumes(t *testing.T) {
 }
 
 func TestAProjectInAHomeDoesNotTakeItsHiddenFiles(t *testing.T) {
-	p := parts{Project: compose.Project{Dir: "/root"}}
+	p := parts{ComposeProject: compose.ComposeProject{Dir: "/root"}}
 	if p.has("/root/.ssh") || !p.has("/root/data") || mayReplace("/root") || isGeneral("/etc/docker/compose/shop") {
 		t.Error("it takes the wrong ones")
 	}
@@ -51,7 +51,7 @@ func TestAProjectInAHomeDoesNotTakeItsHiddenFiles(t *testing.T) {
 func TestTheRestOfAProjectStaysWithItsCarrierUnlessTheProjectIsApart(t *testing.T) {
 	dir := t.TempDir()
 	file := dir + "/compose.yaml"
-	p := parts{Project: compose.Project{Definitions: []string{file}}, running: []dockerListed{{ID: "app"}, {ID: "db"}}}
+	p := parts{ComposeProject: compose.ComposeProject{Definitions: []string{file}}, running: []dockerListed{{ID: "app"}, {ID: "db"}}}
 	first := carrierAmong(p.running, dir)
 	for _, path := range []string{dir + "/db/" + carrierNote, file + ".moved", file + ".moved.away/app"} {
 		if err := os.MkdirAll(path, 0o700); err != nil {

@@ -22,17 +22,17 @@ func withLabel(label string) string {
 }
 
 // idleVolumes returns the project's named volumes and bind mounts that no running container has.
-func (d projects) idleVolumes(ctx context.Context, p parts) (named map[string]checks.Volume, binds []string, err error) {
+func (d projects) idleVolumes(ctx context.Context, p parts) (named map[string]checks.NamedVolume, binds []string, err error) {
 	type listed struct {
 		Name string
-		checks.Volume
+		checks.NamedVolume
 	}
 	all, err := dockerapi.Get[struct{ Volumes []listed }](ctx, "/volumes")
-	named = map[string]checks.Volume{}
+	named = map[string]checks.NamedVolume{}
 	for _, v := range all.Volumes {
 		isProjects := v.Labels[projectLabel] == p.Name && v.IsPlain() || slices.ContainsFunc(p.ended, func(l dockerListed) bool { return l.hasVolume(v.Name) })
 		if isProjects && !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.hasVolume(v.Name) }) {
-			named[v.Name] = v.Volume
+			named[v.Name] = v.NamedVolume
 		}
 	}
 	var used []string

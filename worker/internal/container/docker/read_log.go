@@ -17,8 +17,8 @@ import (
 )
 
 // logReader is container.Manager.Log.
-func logReader(id string) foreign.Reader {
-	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.Line) error) error {
+func logReader(id string) foreign.ForeignLog {
+	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.ForeignLine) error) error {
 		path := fmt.Sprintf("/containers/%s/logs?timestamps=true&stdout=%t&stderr=%t&follow=%t&since=%d",
 			url.PathEscape(id), opts.Stream != "stderr", opts.Stream != "stdout", opts.Follow, max(0, opts.Since.Unix()))
 		if opts.Tail > 0 {
@@ -42,7 +42,7 @@ func logReader(id string) foreign.Reader {
 }
 
 // readLogFrames reads dockerd's multiplexed stream, which has a frame for each entry.
-func readLogFrames(in io.Reader, got func(foreign.Line) error) error {
+func readLogFrames(in io.Reader, got func(foreign.ForeignLine) error) error {
 	for {
 		var header [8]byte
 		var text []byte

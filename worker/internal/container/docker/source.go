@@ -19,21 +19,21 @@ import (
 
 // examination is the state of one call of Examine.
 type examination struct {
-	manager
-	checks.Source
+	dockerManager
+	checks.Inspection
 	is     dockerContainer
 	others []dockerListed
 }
 
 // Examine implements container.Mover.
-func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (report container.Report, err error) {
+func (d dockerManager) Examine(ctx context.Context, id string, spec workload.Spec) (report container.Report, err error) {
 	is, c, err := d.find(ctx, id)
 	if err != nil {
 		return container.Report{}, err
 	}
 	defer func() { adviseForCompose(c, report.Remarks) }()
 	e := &examination{is: is}
-	if e.Source, err = checks.NewSource(spec, c, c.Name, "docker ps --all"); err != nil {
+	if e.Inspection, err = checks.NewSource(spec, c, c.Name, "docker ps --all"); err != nil {
 		return container.Report{}, err
 	}
 	if e.others, err = d.list(ctx, id); err != nil {
@@ -48,7 +48,7 @@ func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (re
 func (i dockerContainer) check() (found container.Findings) {
 	h := i.HostConfig
 	joins := func(mode string) bool { return strings.HasPrefix(mode, "container:") }
-	found = checks.Apply(i.name(), []checks.Rule{
+	found = checks.ApplyRules(i.name(), []checks.CheckRule{
 		{Applies: i.Config.Labels["com.docker.swarm.task.id"] != "", What: "is a task of a swarm, which would start another",
 			Fix: "let the swarm move it"},
 		{Applies: i.State.Paused, What: "is paused", Fix: "docker unpause " + i.name()},
@@ -111,8 +111,8 @@ func (e *examination) setup(ctx context.Context) error {
 	return e.MeasureLayers(ctx, image.Size)
 }
 
-func (manager) volume(ctx context.Context, name string) (checks.Volume, error) {
-	return dockerapi.Get[checks.Volume](ctx, "/volumes/"+url.PathEscape(name))
+func (dockerManager) volume(ctx context.Context, name string) (checks.NamedVolume, error) {
+	return dockerapi.Get[checks.NamedVolume](ctx, "/volumes/"+url.PathEscape(name))
 }
 
 // volumes lists the named volumes, and the running containers that have them too.

@@ -37,7 +37,7 @@ var makingStandIn sync.Mutex
 func (i dockerImage) isStandIn() bool { return i.Config.Labels[standInLabel] != "" }
 
 // imageOrStandIn returns the image with an id, or else its stand-in.
-func (d manager) imageOrStandIn(ctx context.Context, id string) (dockerImage, error) {
+func (d dockerManager) imageOrStandIn(ctx context.Context, id string) (dockerImage, error) {
 	image, err := d.image(ctx, "sha256:"+id)
 	if !container.IsMissing(err) {
 		return image, err
@@ -50,7 +50,7 @@ func (d manager) imageOrStandIn(ctx context.Context, id string) (dockerImage, er
 }
 
 // imageToSave is imageOrStandIn, and makes the stand-in if necessary.
-func (d manager) imageToSave(ctx context.Context, id string) (dockerImage, error) {
+func (d dockerManager) imageToSave(ctx context.Context, id string) (dockerImage, error) {
 	if image, err := d.image(ctx, "sha256:"+id); !container.IsMissing(err) {
 		return image, err
 	}

@@ -18,13 +18,13 @@ const (
 )
 
 // startNow asks docker once to start a container.
-func (manager) startNow(ctx context.Context, id string) error {
+func (dockerManager) startNow(ctx context.Context, id string) error {
 	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
 }
 
 // startProgram starts a container's program. It waits a while for the container whose network it joins, and for the
 // address at which it publishes a port. If another container has taken its fixed address, it gets a new one.
-func (d manager) startProgram(ctx context.Context, id string) error {
+func (d dockerManager) startProgram(ctx context.Context, id string) error {
 	waiting, cancel := context.WithTimeout(ctx, othersWithin)
 	defer cancel()
 	if i, err := d.inspect(ctx, id); err == nil && i.networkOwner() != "" {

@@ -31,7 +31,7 @@ type dockerInfo struct {
 // The storage drivers of docker's own image store, and of containerd's.
 const ownStore, containerdStore = "overlay2", "overlayfs"
 
-func (manager) info(ctx context.Context) (dockerInfo, error) {
+func (dockerManager) info(ctx context.Context) (dockerInfo, error) {
 	return dockerapi.Get[dockerInfo](ctx, "/info")
 }
 
@@ -78,7 +78,7 @@ func (i dockerInfo) needed(c workerapi.Container, cold bool) *workerapi.Containe
 // store returns the directory below which the writable layers are.
 func (i dockerInfo) store() (dir string, err error) {
 	if dir = i.DockerRootDir; i.Driver == containerdStore {
-		dir = cmp.Or(containerd.RootAt("/run/docker/containerd/containerd.sock"), containerd.RootAt(containerd.Socket))
+		dir = cmp.Or(containerd.RootAt("/run/docker/containerd/containerd.sock"), containerd.RootAt(containerd.ContainerdSocket))
 	}
 	if !placeholder.Fits(dir) {
 		return "", errs.New(errs.Refused, "drover cannot receive files in %q, where docker has its layers", dir).
@@ -88,7 +88,7 @@ func (i dockerInfo) store() (dir string, err error) {
 }
 
 // CheckTarget implements container.Mover.
-func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+func (d dockerManager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
 	var info dockerInfo
 	var store string
 	c := inv.Container
@@ -130,7 +130,7 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 
 // checkNames refuses a container whose name or named volumes are in use on this host. old is the id of the stopped
 // container that the incoming one replaces, or "".
-func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info dockerInfo) (old string, found container.Findings, err error) {
+func (d dockerManager) checkNames(ctx context.Context, inv workerapi.Inventory, info dockerInfo) (old string, found container.Findings, err error) {
 	c := inv.Container
 	switch other, err := d.inspect(ctx, c.Name); {
 	case container.IsMissing(err) || err == nil && other.name() != c.Name: // docker also takes it for the beginning of an id
@@ -147,7 +147,7 @@ func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info d
 	if err != nil {
 		return "", nil, err
 	}
-	taken, err := checks.VolumesFree(workload.Docker, filepath.Join(info.DockerRootDir, "volumes"), inv.Spec, func(name string) (v checks.Volume, user string, err error) {
+	taken, err := checks.VolumesFree(workload.Docker, filepath.Join(info.DockerRootDir, "volumes"), inv.Spec, func(name string) (v checks.NamedVolume, user string, err error) {
 		if i := slices.IndexFunc(others, func(l dockerListed) bool { return l.hasVolume(name) && l.runs() }); i >= 0 {
 			user = others[i].name()
 		}
@@ -158,7 +158,7 @@ func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info d
 }
 
 // Plan implements container.Mover. Until docker has created the container, its id is one that no container has.
-func (d manager) Plan(ctx context.Context, inv workerapi.Inventory) (c container.Container, err error) {
+func (d dockerManager) Plan(ctx context.Context, inv workerapi.Inventory) (c container.Container, err error) {
 	in := inv.Container
 	if err := container.Validate(in); err != nil {
 		return c, err

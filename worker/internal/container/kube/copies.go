@@ -156,7 +156,7 @@ func (m podMounts) describe(setup map[string]string, name string, v container.Po
 }
 
 // examineCopies adds the copied volumes to the report. It returns where the container has them mounted.
-func examineCopies(ctx context.Context, e *checks.Source) (inside []string, err error) {
+func examineCopies(ctx context.Context, e *checks.Inspection) (inside []string, err error) {
 	if len(e.Spec.Pod.Copies) == 0 {
 		return nil, nil
 	}

@@ -33,12 +33,12 @@ import (
 
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
-	var m manager
+	var m kubeManager
 	return container.Manager{Name: workload.Kube, Runner: m, Mover: m, Images: m, Restorer: m}
 }
 
-// manager implements all parts of container.Manager.
-type manager struct{}
+// kubeManager implements all parts of container.Manager.
+type kubeManager struct{}
 
 // kubeBundles has a bundle for each container and each sandbox.
 const kubeBundles = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
@@ -75,7 +75,7 @@ func firstOf(id string) int {
 
 // Inspect implements container.Runner. The name may also be a Container.Home. A container that has only a placeholder
 // process counts as not running.
-func (manager) Inspect(_ context.Context, name string) (container.Container, error) {
+func (kubeManager) Inspect(_ context.Context, name string) (container.Container, error) {
 	found := tasks(func(t task) bool {
 		return t.Says("container-name") != "" && slices.Contains([]string{t.id, t.Says("sandbox-uid") + "." + t.Says("container-name"), string(t.Dir())}, name)
 	})
@@ -140,7 +140,7 @@ func BlockNote(c container.Container) string {
 func blockPath(home string) string { return filepath.Join(podDirOf(home), "etc-hosts") }
 
 // BlockStarts implements container.Runner.
-func (manager) BlockStarts(c container.Container) error {
+func (kubeManager) BlockStarts(c container.Container) error {
 	blocksMu.Lock()
 	defer blocksMu.Unlock()
 	if err := startguard.BlockFile(blockPath(c.Home)); err != nil || container.Exists(BlockNote(c)) {
@@ -151,7 +151,7 @@ func (manager) BlockStarts(c container.Container) error {
 
 // Rearm implements container.Runner, but takes a Container.Home in place of an id. The pod's block is lifted with that
 // of its last container. A replacement pod starts its containers as usual from then on.
-func (manager) Rearm(_ context.Context, home string) (string, error) {
+func (kubeManager) Rearm(_ context.Context, home string) (string, error) {
 	blocksMu.Lock()
 	defer blocksMu.Unlock()
 	if !filepath.IsAbs(home) || !container.Exists(podDirOf(home)) || container.Exists(filepath.Join(home, placeholder.Gone)) {
@@ -176,7 +176,7 @@ func (manager) Rearm(_ context.Context, home string) (string, error) {
 }
 
 // Remove implements container.Mover. Only Kubernetes removes a pod. Until then the container is never started again.
-func (manager) Remove(_ context.Context, c container.Container, _ criushim.Dir) error {
+func (kubeManager) Remove(_ context.Context, c container.Container, _ criushim.ShimDir) error {
 	if !container.Exists(podDirOf(c.Home)) {
 		return nil
 	}
@@ -184,13 +184,13 @@ func (manager) Remove(_ context.Context, c container.Container, _ criushim.Dir) 
 }
 
 // Disarm implements container.Runner. The kubelet has no policy to change: BlockStarts does it all.
-func (manager) Disarm(context.Context, string) error { return nil }
+func (kubeManager) Disarm(context.Context, string) error { return nil }
 
 // Start implements container.Runner. The kubelet does that by itself.
-func (manager) Start(context.Context, string) error { return nil }
+func (kubeManager) Start(context.Context, string) error { return nil }
 
 // Stop implements container.Runner.
-func (k manager) Stop(ctx context.Context, name string) error {
+func (k kubeManager) Stop(ctx context.Context, name string) error {
 	c, err := k.Inspect(ctx, name)
 	if err != nil || c.Pid == 0 {
 		return nil //nolint:nilerr // nothing of it runs
@@ -204,26 +204,28 @@ func (k manager) Stop(ctx context.Context, name string) error {
 }
 
 // HasImage implements container.Images. The kubelet has pulled it for the replacement pod.
-func (manager) HasImage(context.Context, string) (bool, error) { return true, nil }
+func (kubeManager) HasImage(context.Context, string) (bool, error) { return true, nil }
 
 // Names implements container.Runner. Pods are not discovered.
-func (manager) Names(context.Context) (map[string]string, error) { return map[string]string{}, nil }
+func (kubeManager) Names(context.Context) (map[string]string, error) { return map[string]string{}, nil }
 
 var errOnlyMoves = errs.New(errs.Refused, "drover only moves the containers of a pod live, and Kubernetes does all else").WithNext("use kubectl")
 
-func (manager) StartDisarmed(context.Context, string) error              { return errOnlyMoves }
-func (manager) SaveImage(context.Context, string, io.Writer) error       { return errOnlyMoves }
-func (manager) LoadImage(context.Context, string, io.Reader) error       { return errOnlyMoves }
-func (manager) Layers(context.Context, string, string) ([]string, error) { return nil, errOnlyMoves }
+func (kubeManager) StartDisarmed(context.Context, string) error        { return errOnlyMoves }
+func (kubeManager) SaveImage(context.Context, string, io.Writer) error { return errOnlyMoves }
+func (kubeManager) LoadImage(context.Context, string, io.Reader) error { return errOnlyMoves }
+func (kubeManager) Layers(context.Context, string, string) ([]string, error) {
+	return nil, errOnlyMoves
+}
 
-func (manager) Save(context.Context, container.Container, criushim.Dir) (container.Records, error) {
+func (kubeManager) Save(context.Context, container.Container, criushim.ShimDir) (container.Records, error) {
 	return container.Records{}, errOnlyMoves
 }
 
-func (manager) Create(_ context.Context, c container.Container, _ container.Records, _ criushim.Dir) (container.Container, error) {
+func (kubeManager) Create(_ context.Context, c container.Container, _ container.Records, _ criushim.ShimDir) (container.Container, error) {
 	return c, errOnlyMoves
 }
 
-func (manager) Displace(context.Context, string, string, criushim.Dir) (string, error) {
+func (kubeManager) Displace(context.Context, string, string, criushim.ShimDir) (string, error) {
 	return "", errOnlyMoves
 }

@@ -106,6 +106,6 @@ func AppendLog(c container.Container, lines []byte) error {
 }
 
 // AwaitLog implements container.Mover.
-func (manager) AwaitLog(ctx context.Context, c container.Container) {
-	containerd.AwaitLog(ctx, c, func() int { return containerd.ListenerOf(containerd.Socket) })
+func (kubeManager) AwaitLog(ctx context.Context, c container.Container) {
+	containerd.AwaitLog(ctx, c, func() int { return containerd.ListenerOf(containerd.ContainerdSocket) })
 }

@@ -30,7 +30,7 @@ import (
 const addressesFile, logFile = "addresses", "log"
 
 // Examine implements container.Mover.
-func (k manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
+func (k kubeManager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
 	c, err := k.Inspect(ctx, id)
 	if err != nil {
 		return container.Report{}, err
@@ -72,7 +72,7 @@ func setupOf(p *container.Pod) map[string]string {
 }
 
 // measurePodDirs notes the size of the directories that the first container takes along.
-func measurePodDirs(ctx context.Context, e *checks.Source) error {
+func measurePodDirs(ctx context.Context, e *checks.Inspection) error {
 	if !e.Spec.Pod.First {
 		return nil
 	}
@@ -91,7 +91,7 @@ func measurePodDirs(ctx context.Context, e *checks.Source) error {
 // checkBinds adds the container's bind mounts to the report. It refuses none, because drover-kube has checked the pod's
 // volumes.
 // The pod's own mounts, the copied and all writable ones count as Carried: their paths are not required on the target.
-func checkBinds(e *checks.Source, copied []string) {
+func checkBinds(e *checks.Inspection, copied []string) {
 	for _, m := range e.Config.Mounts {
 		if !m.IsBind() {
 			continue
@@ -107,7 +107,7 @@ func checkBinds(e *checks.Source, copied []string) {
 }
 
 // checkPeers ties the container to the others of its pod.
-func checkPeers(e *checks.Source) {
+func checkPeers(e *checks.Inspection) {
 	members := PodContainers(e.Container)
 	for _, m := range members {
 		if m.ID != e.Container.ID && e.Spec.Pod.Next != "" {
@@ -137,7 +137,7 @@ func SystemVUsers(members []container.Container) (names []string) {
 }
 
 // CheckTarget implements container.Mover.
-func (k manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+func (k kubeManager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
 	if inv.Container == nil || inv.Cold || !inject.Supported {
 		return []container.Finding{{Refuses: true, Detail: "a pod moves only live, and only on x86-64 and arm64", Mend: "let Kubernetes evict it"}}, nil
 	}
@@ -157,7 +157,7 @@ func (k manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 
 // Plan implements container.Mover. It returns the container of the replacement pod, whose placeholder process waits for
 // the tree.
-func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Container, error) {
+func (kubeManager) Plan(_ context.Context, inv workerapi.Inventory) (container.Container, error) {
 	_, name := inv.Spec.PodContainer()
 	t, err := waitingPlaceholder(inv.Spec.Pod.Next, name)
 	if err != nil {
@@ -185,7 +185,7 @@ func waitingPlaceholder(uid, name string) (task, error) {
 }
 
 // Export implements container.Mover.
-func (manager) Export(_ context.Context, c container.Container, _ criushim.Dir) (r container.Records, err error) {
+func (kubeManager) Export(_ context.Context, c container.Container, _ criushim.ShimDir) (r container.Records, err error) {
 	addresses, err := network.Addresses(c.NetNS())
 	if err != nil {
 		return r, err
@@ -200,7 +200,7 @@ func (manager) Export(_ context.Context, c container.Container, _ criushim.Dir) 
 }
 
 // Import implements container.Mover.
-func (manager) Import(ctx context.Context, planned container.Container, r container.Records, _ criushim.Dir) (*container.Arrival, error) {
+func (kubeManager) Import(ctx context.Context, planned container.Container, r container.Records, _ criushim.ShimDir) (*container.Arrival, error) {
 	t, err := waitingPlaceholder(planned.Pod.UID, planned.Name)
 	if err == nil && planned.NetNS() == "" {
 		err = errs.New(errs.Refused, "the replacement pod has no network of its own")
@@ -239,9 +239,9 @@ func (manager) Import(ctx context.Context, planned container.Container, r contai
 }
 
 // Settle implements container.Mover.
-func (manager) Settle(ctx context.Context, c container.Container) error {
+func (kubeManager) Settle(ctx context.Context, c container.Container) error {
 	return placeholder.Dir(c.Home).Settle(ctx)
 }
 
 // Depart implements container.Mover. No file of the node defines a pod's container.
-func (manager) Depart(context.Context, container.Container) error { return nil }
+func (kubeManager) Depart(context.Context, container.Container) error { return nil }

@@ -25,7 +25,7 @@ func Sessions(root int, group string) (all []proc.Process) {
 }
 
 // noteSessions reports the sessions of the whole pod, which a move ends, and warns of the container's own.
-func noteSessions(e *checks.Source) {
+func noteSessions(e *checks.Inspection) {
 	mount, _ := cgroup.Mount() // without it no container runs
 	e.Report.EndsSessions = true
 	for _, c := range PodContainers(e.Container) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Data lists where a host has the files of containers, whose owners' numbers are those of their images.
-type Data struct {
+// ManagerData lists where a host has the files of containers, whose owners' numbers are those of their images.
+type ManagerData struct {
 	Stores []string // the managers' directories, with images, layers and named volumes
 	Binds  []string // host paths that containers mount, whether they run or not
 }
@@ -20,7 +20,7 @@ var storePatterns = []string{
 }
 
 // DataIn reads the managers' files, so that they need not run. root is the prefix of all paths; "" except in tests.
-func DataIn(root string) (d Data) {
+func DataIn(root string) (d ManagerData) {
 	var docker struct {
 		Store string `json:"data-root"`
 	}

@@ -32,7 +32,7 @@ func Complete(s workload.Spec, c v1.ImageConfig, root string) (workload.Spec, er
 	defer unix.Close(fd)
 	s.Env = withDefaults(s.Env, c.Env)
 	if s.User == "" && c.User != "" {
-		u, err := user.GetExecUser(c.User, nil, accounts.File(root, "etc/passwd"), accounts.File(root, "etc/group"))
+		u, err := user.GetExecUser(c.User, nil, accounts.OpenAccountFile(root, "etc/passwd"), accounts.OpenAccountFile(root, "etc/group"))
 		if err != nil {
 			return s, errs.New(errs.Invalid, "image %s: %.200s", s.Rootfs, err).WithNext("choose a user with --user UID:GID")
 		}

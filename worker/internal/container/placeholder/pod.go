@@ -170,15 +170,15 @@ func (d Dir) call() error {
 	return unix.Kill(p.Subreaper, unix.SIGUSR1)
 }
 
-// Connect wakes the subreaper of a pod's container, and returns its connection, as criushim.Dir.Await does.
-func (d Dir) Connect(ctx context.Context) (*net.UnixConn, criushim.Request, error) {
+// Connect wakes the subreaper of a pod's container, and returns its connection, as criushim.ShimDir.Await does.
+func (d Dir) Connect(ctx context.Context) (*net.UnixConn, criushim.ShimRequest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		_ = d.Await(ctx) // the cause is not read if ctx has ended before
 		cancel(errNoTree)
 	}()
-	return criushim.Dir(d).Await(ctx, d.call)
+	return criushim.ShimDir(d).Await(ctx, d.call)
 }
 
 // Admit lets the containers of a replacement pod start as usual from now on.
@@ -194,7 +194,7 @@ func (d Dir) servePod(ctx context.Context, c call, r role) error {
 	signal.Notify(called, unix.SIGUSR1)
 	p, err := d.makePlaceholder(c)
 	if err == nil && proc.Namespace(p.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
-		_, err = probes.Answer(proc.Path(p.Pid, "ns/net"), r.Probes)
+		_, err = probes.probeAnswer(proc.Path(p.Pid, "ns/net"), r.Probes)
 	}
 	var conn *net.UnixConn
 	if err = tellReady(err); err == nil {
@@ -203,7 +203,7 @@ func (d Dir) servePod(ctx context.Context, c call, r role) error {
 		err = errs.WrapAs(errs.Aborted, wait.On(waiting, called), "wait for the processes")
 	}
 	if err == nil && !r.Skip {
-		if conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Subreaper}); err == nil {
+		if conn, err = criushim.ShimDir(d).Call(criushim.ShimRequest{Runtime: p.Subreaper}); err == nil {
 			return d.replacePlaceholder(ctx, p, conn)
 		}
 	}

@@ -65,7 +65,7 @@ func runProbeResponder(arg string) int {
 	for was, group := false, cgroup.Group(s.Cgroup); isLinked(note) && group.Populated(); wait.For(every) {
 		held := group.Frozen() || proc.StatusHead(s.Pid).Int("TracerPid") != 0
 		if held && was && stop == nil { // most pauses are shorter
-			stop, _ = probes.Answer(proc.Path(s.Pid, "ns/net"), s.Probes) // it is tried again
+			stop, _ = probes.probeAnswer(proc.Path(s.Pid, "ns/net"), s.Probes) // it is tried again
 		} else if !held && stop != nil {
 			stop()
 			stop = nil

@@ -62,12 +62,12 @@ func tellReady(err error) error {
 	return errors.Join(err, json.NewEncoder(ready).Encode(said), ready.Close())
 }
 
-// serveContainer is the subreaper's work for a docker container, whose worker already waits in criushim.Dir.Await.
+// serveContainer is the subreaper's work for a docker container, whose worker already waits in criushim.ShimDir.Await.
 func (d Dir) serveContainer(ctx context.Context, c call) error {
 	var conn *net.UnixConn
 	p, err := d.makePlaceholder(c)
 	if err == nil {
-		conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Subreaper})
+		conn, err = criushim.ShimDir(d).Call(criushim.ShimRequest{Runtime: p.Subreaper})
 	}
 	if err = tellReady(err); err == nil {
 		return d.replacePlaceholder(ctx, p, conn)

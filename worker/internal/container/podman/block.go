@@ -16,7 +16,7 @@ import (
 // BlockStarts implements container.Runner. podman has no option to refuse a start. But each start first removes the
 // previous conmon's files, so BlockStarts replaces one of them with a directory that is not empty. The directory survives
 // a reboot, and is removed with the container.
-func (manager) BlockStarts(c container.Container) error {
+func (podmanManager) BlockStarts(c container.Container) error {
 	dir := c.BlockPath()
 	if !container.IsDir(c.BlockPath()) {
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -30,7 +30,7 @@ func (manager) BlockStarts(c container.Container) error {
 }
 
 // unblock undoes BlockStarts. podman could not clean up after a container that has ended meanwhile, and does that now.
-func (p manager) unblock(ctx context.Context, c container.Container) error {
+func (p podmanManager) unblock(ctx context.Context, c container.Container) error {
 	if !container.IsDir(c.BlockPath()) {
 		return nil
 	}

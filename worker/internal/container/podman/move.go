@@ -34,7 +34,7 @@ var recordFiles = []string{configFile, specFile, "network.status", "checkpoint/d
 const configFile, specFile = "config.dump", "spec.dump"
 
 // Plan implements container.Mover.
-func (p manager) Plan(ctx context.Context, inv workerapi.Inventory) (c container.Container, err error) {
+func (p podmanManager) Plan(ctx context.Context, inv workerapi.Inventory) (c container.Container, err error) {
 	in := inv.Container
 	if err := container.Validate(in); err != nil {
 		return c, err
@@ -56,14 +56,14 @@ func (p manager) Plan(ctx context.Context, inv workerapi.Inventory) (c container
 }
 
 // Export implements container.Mover.
-func (p manager) Export(ctx context.Context, c container.Container, dir criushim.Dir) (container.Records, error) {
+func (p podmanManager) Export(ctx context.Context, c container.Container, dir criushim.ShimDir) (container.Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
 	return r, cmp.Or(err, startguard.StillDisarmed(policy))
 }
 
 // export gets a container's records by a checkpoint that the CRIU shim leaves empty. policy is the restart policy that
 // they have, or "" if the container is disarmed or has none.
-func (p manager) export(ctx context.Context, c container.Container, dir criushim.Dir) (r container.Records, policy string, err error) {
+func (p podmanManager) export(ctx context.Context, c container.Container, dir criushim.ShimDir) (r container.Records, policy string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
 	defer cancel()
 	archive := filepath.Join(c.Bundle, "drover-export.tar") // on the disk: podman puts the log and /dev/shm into it
@@ -99,7 +99,7 @@ func (p manager) export(ctx context.Context, c container.Container, dir criushim
 	}
 	r.Labels = map[string]map[string]string{}
 	for _, v := range config.NamedVolumes {
-		volume, err := inspect[checks.Volume](ctx, "volume", v.VolumeName)
+		volume, err := inspect[checks.NamedVolume](ctx, "volume", v.VolumeName)
 		if err != nil {
 			return r, policy, err
 		}
@@ -155,7 +155,7 @@ func writeRecords(archive string, files map[string][]byte) (err error) {
 
 // nameImage makes sure that the name of the container's image exists here, because podman would otherwise pull it. If
 // another local image has that name, it keeps the name and the container uses the image's id.
-func (p manager) nameImage(ctx context.Context, c container.Container, r container.Records) error {
+func (p podmanManager) nameImage(ctx context.Context, c container.Container, r container.Records) error {
 	var named struct{ ID, RootfsImageID, RootfsImageName string }
 	var all map[string]json.RawMessage
 	b := r.Files[configFile]
@@ -176,7 +176,7 @@ func (p manager) nameImage(ctx context.Context, c container.Container, r contain
 
 // labelVolumes makes the named volumes that have labels, or that the container mounts no more. podman makes the others
 // with the container.
-func (p manager) labelVolumes(ctx context.Context, c container.Container, r container.Records) error {
+func (p podmanManager) labelVolumes(ctx context.Context, c container.Container, r container.Records) error {
 	for _, name := range c.Made {
 		if labels, mounted := r.Labels[name]; len(labels) == 0 && mounted {
 			continue
@@ -193,7 +193,7 @@ func (p manager) labelVolumes(ctx context.Context, c container.Container, r cont
 }
 
 // Import implements container.Mover.
-func (p manager) Import(ctx context.Context, c container.Container, r container.Records, dir criushim.Dir) (*container.Arrival, error) {
+func (p podmanManager) Import(ctx context.Context, c container.Container, r container.Records, dir criushim.ShimDir) (*container.Arrival, error) {
 	archive := filepath.Join(string(dir), "records.tar")
 	defer os.Remove(archive)
 	if err := p.nameImage(ctx, c, r); err != nil {
@@ -251,7 +251,7 @@ func noteForRearm(c container.Container, r container.Records) error {
 }
 
 // startIn starts a command that holds the lock of dir, and calls ended with the reason of its end.
-func startIn(ctx context.Context, dir criushim.Dir, cmd *exec.Cmd, ended func(error)) error {
+func startIn(ctx context.Context, dir criushim.ShimDir, cmd *exec.Cmd, ended func(error)) error {
 	lock, err := lockDir(ctx, string(dir))
 	if err != nil {
 		return err
@@ -275,7 +275,7 @@ func startIn(ctx context.Context, dir criushim.Dir, cmd *exec.Cmd, ended func(er
 }
 
 // awaitRestore waits until a restore that has failed has ended, and unmounts what its runtime has left.
-func awaitRestore(ctx context.Context, c container.Container, dir criushim.Dir) error {
+func awaitRestore(ctx context.Context, c container.Container, dir criushim.ShimDir) error {
 	lock, err := lockDir(ctx, string(dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -294,7 +294,7 @@ func deleteInRuntime(ctx context.Context, c container.Container) {
 }
 
 // Remove implements container.Mover.
-func (p manager) Remove(ctx context.Context, c container.Container, dir criushim.Dir) error {
+func (p podmanManager) Remove(ctx context.Context, c container.Container, dir criushim.ShimDir) error {
 	if err := awaitRestore(ctx, c, dir); err != nil { // one that goes on may not have made the container yet
 		return err
 	}
@@ -304,7 +304,7 @@ func (p manager) Remove(ctx context.Context, c container.Container, dir criushim
 		}
 	}
 	deleteInRuntime(ctx, c)
-	if err := startguard.Unpin(c.ID); err != nil {
+	if err := startguard.UnpinStarts(c.ID); err != nil {
 		return err
 	}
 	for _, name := range c.Made {
@@ -343,7 +343,7 @@ func monitorStreams(c container.Container) (s container.Streams, err error) {
 }
 
 // AwaitLog implements container.Mover. conmon writes the log itself, with no daemon to wait for.
-func (manager) AwaitLog(context.Context, container.Container) {}
+func (podmanManager) AwaitLog(context.Context, container.Container) {}
 
 // Depart implements container.Mover. Package supervisor retires a container's Quadlet files.
-func (manager) Depart(context.Context, container.Container) error { return nil }
+func (podmanManager) Depart(context.Context, container.Container) error { return nil }

@@ -29,12 +29,12 @@ import (
 
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
-	var m manager
+	var m podmanManager
 	return container.Manager{Name: workload.Podman, CgroupMark: "/libpod-", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m, Log: m.logReader}
 }
 
-// manager implements all parts of container.Manager.
-type manager struct{}
+// podmanManager implements all parts of container.Manager.
+type podmanManager struct{}
 
 // healthNote is the name of the note that has the interval of a health check whose timer Rearm has yet to start.
 const healthNote = "drover-health-interval"
@@ -44,7 +44,7 @@ const podmanTime = time.Minute
 
 // command prepares a podman command. A dir that is not empty goes first in PATH, so that the runtime finds the CRIU
 // shim. The command gets none of systemd's variables, because podman would then leave conmon in the worker's cgroup.
-func (manager) command(ctx context.Context, dir criushim.Dir, args ...string) *exec.Cmd {
+func (podmanManager) command(ctx context.Context, dir criushim.ShimDir, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "podman", args...)
 	cmd.Env = []string{"PATH=" + strings.TrimPrefix(string(dir)+":"+os.Getenv("PATH"), ":"), "HOME=" + cmp.Or(os.Getenv("HOME"), "/root")}
 	for _, e := range os.Environ() {
@@ -100,7 +100,7 @@ func failure(cmd *exec.Cmd, err error, said []byte) error {
 }
 
 // ask runs a command and reads its answer into v, unless that is nil.
-func (p manager) ask(ctx context.Context, v any, args ...string) error {
+func (p podmanManager) ask(ctx context.Context, v any, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
 	defer cancel()
 	var out bytes.Buffer
@@ -115,7 +115,7 @@ func (p manager) ask(ctx context.Context, v any, args ...string) error {
 // inspect returns what podman says of a container, an image, a network or a volume.
 func inspect[T any](ctx context.Context, kind, name string) (T, error) {
 	var one [1]T
-	err := manager{}.ask(ctx, &one, kind, "inspect", "--", name)
+	err := podmanManager{}.ask(ctx, &one, kind, "inspect", "--", name)
 	return one[0], err
 }
 
@@ -175,7 +175,7 @@ func (i podmanContainer) container() container.Container {
 }
 
 // Inspect implements container.Runner.
-func (manager) Inspect(ctx context.Context, name string) (container.Container, error) {
+func (podmanManager) Inspect(ctx context.Context, name string) (container.Container, error) {
 	i, err := inspect[podmanContainer](ctx, "container", name)
 	if container.IsMissing(err) {
 		err = errs.New(errs.NotFound, "root's podman has no container %s on this host", name).WithNext("list them with `podman ps`")
@@ -185,7 +185,7 @@ func (manager) Inspect(ctx context.Context, name string) (container.Container, e
 
 // update changes a container's option. It never interrupts the command, and does not start while a dead worker's
 // command still runs, which could otherwise take effect last.
-func (p manager) update(ctx context.Context, i podmanContainer, option string) error {
+func (p podmanManager) update(ctx context.Context, i podmanContainer, option string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), podmanTime)
 	defer cancel()
 	lock, err := lockDir(ctx, i.StaticDir)
@@ -212,7 +212,7 @@ func lockDir(ctx context.Context, path string) (*os.File, error) {
 }
 
 // Disarm implements container.Runner.
-func (p manager) Disarm(ctx context.Context, id string) error {
+func (p podmanManager) Disarm(ctx context.Context, id string) error {
 	i, err := inspect[podmanContainer](ctx, "container", id)
 	if container.IsMissing(err) {
 		return nil
@@ -228,7 +228,7 @@ func (p manager) Disarm(ctx context.Context, id string) error {
 }
 
 // Rearm implements container.Runner.
-func (p manager) Rearm(ctx context.Context, id string) (string, error) {
+func (p podmanManager) Rearm(ctx context.Context, id string) (string, error) {
 	i, err := inspect[podmanContainer](ctx, "container", id)
 	if container.IsMissing(err) {
 		deleteOrphan(ctx, id)
@@ -249,7 +249,7 @@ func (p manager) Rearm(ctx context.Context, id string) (string, error) {
 }
 
 // startHealthTimer starts the timer that a restore leaves out. podman makes one when the interval changes.
-func (p manager) startHealthTimer(ctx context.Context, i podmanContainer) error {
+func (p podmanManager) startHealthTimer(ctx context.Context, i podmanContainer) error {
 	interval, err := startguard.ReadNote(i.StaticDir, healthNote)
 	if err != nil || interval == "" {
 		return err
@@ -268,7 +268,7 @@ type podmanImage struct {
 }
 
 // HasImage implements container.Images.
-func (manager) HasImage(ctx context.Context, id string) (bool, error) {
+func (podmanManager) HasImage(ctx context.Context, id string) (bool, error) {
 	_, err := inspect[podmanImage](ctx, "image", id)
 	if container.IsMissing(err) {
 		return false, nil
@@ -277,7 +277,7 @@ func (manager) HasImage(ctx context.Context, id string) (bool, error) {
 }
 
 // SaveImage implements container.Images. The archive is of the image's own format: converting it may change its id.
-func (p manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
+func (p podmanManager) SaveImage(ctx context.Context, id string, to io.Writer) error {
 	image, err := inspect[podmanImage](ctx, "image", id)
 	if err != nil {
 		return err
@@ -291,7 +291,7 @@ func (p manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
 }
 
 // LoadImage implements container.Images.
-func (p manager) LoadImage(ctx context.Context, id string, from io.Reader) error {
+func (p podmanManager) LoadImage(ctx context.Context, id string, from io.Reader) error {
 	cmd := p.command(ctx, "", "image", "load", "--quiet")
 	cmd.Stdin = from
 	if err := finish(cmd); err != nil {

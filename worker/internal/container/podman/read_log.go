@@ -11,8 +11,8 @@ import (
 )
 
 // logReader is container.Manager.Log.
-func (p manager) logReader(id string) foreign.Reader {
-	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.Line) error) error {
+func (p podmanManager) logReader(id string) foreign.ForeignLog {
+	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.ForeignLine) error) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		args := []string{"container", "logs", "--timestamps", fmt.Sprint("--follow=", opts.Follow), fmt.Sprint("--tail=", cmp.Or(opts.Tail, -1))}

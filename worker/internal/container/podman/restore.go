@@ -15,7 +15,7 @@ import (
 )
 
 // Save implements container.Restorer.
-func (p manager) Save(ctx context.Context, c container.Container, dir criushim.Dir) (container.Records, error) {
+func (p podmanManager) Save(ctx context.Context, c container.Container, dir criushim.ShimDir) (container.Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
 	if err != nil || policy == "" {
 		return r, err
@@ -31,7 +31,7 @@ func (p manager) Save(ctx context.Context, c container.Container, dir criushim.D
 }
 
 // Displace implements container.Restorer.
-func (p manager) Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error) {
+func (p podmanManager) Displace(ctx context.Context, id, store string, dir criushim.ShimDir) (aside string, err error) {
 	c, err := p.Inspect(ctx, id)
 	if container.IsMissing(err) {
 		return "", nil
@@ -53,7 +53,7 @@ func (p manager) Displace(ctx context.Context, id, store string, dir criushim.Di
 }
 
 // Create implements container.Restorer by a restore that gets no tree.
-func (p manager) Create(ctx context.Context, c container.Container, r container.Records, dir criushim.Dir) (container.Container, error) {
+func (p podmanManager) Create(ctx context.Context, c container.Container, r container.Records, dir criushim.ShimDir) (container.Container, error) {
 	a, err := p.Import(ctx, c, r, dir)
 	if err != nil {
 		return c, err
@@ -71,10 +71,10 @@ func (p manager) Create(ctx context.Context, c container.Container, r container.
 }
 
 // Settle implements container.Mover. Inspect waits for podman's restore.
-func (manager) Settle(context.Context, container.Container) error { return nil }
+func (podmanManager) Settle(context.Context, container.Container) error { return nil }
 
 // Layers implements container.Images.
-func (manager) Layers(ctx context.Context, image, _ string) ([]string, error) {
+func (podmanManager) Layers(ctx context.Context, image, _ string) ([]string, error) {
 	i, err := inspect[struct {
 		GraphDriver struct {
 			Data struct{ UpperDir, LowerDir string }

@@ -37,7 +37,7 @@ func (i podmanContainer) runsUnnoted() bool {
 }
 
 // toItsEnd runs a command that outlasts its caller's context, and the worker: it has no pipe that could break.
-func (p manager) toItsEnd(ctx context.Context, limit time.Duration, args ...string) error {
+func (p podmanManager) toItsEnd(ctx context.Context, limit time.Duration, args ...string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	said, err := osfile.InMemory("podman-stderr")
@@ -55,12 +55,12 @@ func (p manager) toItsEnd(ctx context.Context, limit time.Duration, args ...stri
 }
 
 // Start implements container.Runner.
-func (p manager) Start(ctx context.Context, id string) error {
+func (p podmanManager) Start(ctx context.Context, id string) error {
 	return p.toItsEnd(ctx, podmanTime, "container", "start", id)
 }
 
 // StartDisarmed implements container.Runner.
-func (p manager) StartDisarmed(ctx context.Context, id string) error {
+func (p podmanManager) StartDisarmed(ctx context.Context, id string) error {
 	c, err := p.Inspect(ctx, id)
 	if err == nil {
 		err = p.unblock(ctx, c)
@@ -72,13 +72,13 @@ func (p manager) StartDisarmed(ctx context.Context, id string) error {
 }
 
 // Stop implements container.Runner.
-func (p manager) Stop(ctx context.Context, id string) error {
+func (p podmanManager) Stop(ctx context.Context, id string) error {
 	c, _ := p.Inspect(ctx, id) // a missing one has no timeout
 	return p.toItsEnd(ctx, podmanTime+c.StopTimeout, "container", "stop", "--ignore", id)
 }
 
 // Names implements container.Runner.
-func (p manager) Names(ctx context.Context) (map[string]string, error) {
+func (p podmanManager) Names(ctx context.Context) (map[string]string, error) {
 	var all []struct {
 		ID    string
 		Names []string

@@ -52,7 +52,7 @@ func (u secretUse) names() (all []string) {
 }
 
 // storedSecret returns the content of one of this host's secrets, or nil if it has none of that name.
-func (p manager) storedSecret(ctx context.Context, name string) ([]byte, error) {
+func (p podmanManager) storedSecret(ctx context.Context, name string) ([]byte, error) {
 	var found []struct {
 		Spec       struct{ Name string }
 		SecretData string
@@ -67,7 +67,7 @@ func (p manager) storedSecret(ctx context.Context, name string) ([]byte, error) 
 }
 
 // secretsOf reads a container's secrets.
-func (p manager) secretsOf(ctx context.Context, c container.Container, u secretUse) (all map[string]container.Secret, err error) {
+func (p podmanManager) secretsOf(ctx context.Context, c container.Container, u secretUse) (all map[string]container.Secret, err error) {
 	all = map[string]container.Secret{}
 	for _, name := range u.names() {
 		var s container.Secret
@@ -108,7 +108,7 @@ func (e *examination) secrets(ctx context.Context) error {
 
 // compareSecrets returns the secrets of an incoming container that this host lacks, and those that have other content
 // here.
-func (p manager) compareSecrets(ctx context.Context, c *workerapi.Container) (lacking, other []string, err error) {
+func (p podmanManager) compareSecrets(ctx context.Context, c *workerapi.Container) (lacking, other []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
 		if !container.IsSecretName(name) {
 			return nil, nil, errs.New(errs.Invalid, "%q cannot name a secret", name)
@@ -125,7 +125,7 @@ func (p manager) compareSecrets(ctx context.Context, c *workerapi.Container) (la
 	return lacking, other, nil
 }
 
-func (p manager) checkSecrets(ctx context.Context, inv workerapi.Inventory, _ podmanInfo) (found container.Findings, err error) {
+func (p podmanManager) checkSecrets(ctx context.Context, inv workerapi.Inventory, _ podmanInfo) (found container.Findings, err error) {
 	lacking, other, err := p.compareSecrets(ctx, inv.Container)
 	for _, name := range lacking {
 		found.Note("", "secret %s comes along, and leaves with the container", name)
@@ -138,7 +138,7 @@ func (p manager) checkSecrets(ctx context.Context, inv workerapi.Inventory, _ po
 }
 
 // makeSecrets gives this host those of a container's secrets that it lacks.
-func (p manager) makeSecrets(ctx context.Context, r container.Records) error {
+func (p podmanManager) makeSecrets(ctx context.Context, r container.Records) error {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
 	defer cancel()
 	for name, s := range r.Secrets {
@@ -176,7 +176,7 @@ func keepSecrets(c container.Container, cfg container.Config, r container.Record
 }
 
 // removeSecrets removes the secrets that came with a container which is gone, unless another one has them.
-func (p manager) removeSecrets(ctx context.Context, c container.Container) error {
+func (p podmanManager) removeSecrets(ctx context.Context, c container.Container) error {
 	if len(c.Brought) == 0 {
 		return nil
 	}
@@ -202,7 +202,7 @@ func (p manager) removeSecrets(ctx context.Context, c container.Container) error
 }
 
 // exportSecrets adds a container's secrets to its records.
-func (p manager) exportSecrets(ctx context.Context, c container.Container, r *container.Records) (err error) {
+func (p podmanManager) exportSecrets(ctx context.Context, c container.Container, r *container.Records) (err error) {
 	var u secretUse
 	unread := json.Unmarshal(r.Files[configFile], &u)
 	r.Secrets, err = p.secretsOf(ctx, c, u)

@@ -19,20 +19,20 @@ import (
 
 // examination is the state of one call of Examine.
 type examination struct {
-	manager
-	checks.Source
+	podmanManager
+	checks.Inspection
 	is podmanContainer
 
 	resolves bool // this host has podman's name server
 }
 
 // Examine implements container.Mover.
-func (p manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
+func (p podmanManager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
 	e := &examination{}
 	if e.is, err = inspect[podmanContainer](ctx, "container", id); err != nil {
 		return container.Report{}, err
 	}
-	if e.Source, err = checks.NewSource(spec, e.is.container(), e.is.Name, "podman ps --all"); err != nil {
+	if e.Inspection, err = checks.NewSource(spec, e.is.container(), e.is.Name, "podman ps --all"); err != nil {
 		return container.Report{}, err
 	}
 	e.Report.Needs = workerapi.Container{ID: id, Name: e.is.Name, Image: e.Container.Image, Runtime: e.Container.Runtime, AppArmor: e.is.AppArmorProfile}
@@ -43,7 +43,7 @@ func (p manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 // check refuses the options of the container that a move cannot keep.
 func (i podmanContainer) check() (found container.Findings) {
 	action, log := i.Config.HealthcheckOnFailureAction, i.HostConfig.LogConfig
-	found = checks.Apply(i.Name, []checks.Rule{
+	found = checks.ApplyRules(i.Name, []checks.CheckRule{
 		{Applies: i.Pod != "", What: "is part of a pod, whose containers could only move together", Fix: "start it outside the pod"},
 		{Applies: i.Config.SdNotifyMode == "container" && i.Config.SdNotifySocket != "", What: "has a socket to this host's systemd",
 			Fix: "start it with --sdnotify=conmon; in Quadlet, with Notify=healthy or without Notify="},
@@ -158,7 +158,7 @@ func (e *examination) volumes(ctx context.Context) error {
 		if m.Type != "volume" {
 			continue
 		}
-		v, err := inspect[checks.Volume](ctx, "volume", m.Name)
+		v, err := inspect[checks.NamedVolume](ctx, "volume", m.Name)
 		if err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ type podmanInfo struct {
 	Version struct{ Version string }
 }
 
-func (p manager) info(ctx context.Context) (info podmanInfo, err error) {
+func (p podmanManager) info(ctx context.Context) (info podmanInfo, err error) {
 	err = p.ask(ctx, &info, "system", "info", "--format=json")
 	return info, err
 }
@@ -66,7 +66,7 @@ func (i podmanInfo) unfit(ctx context.Context, runtime string) (found container.
 }
 
 // list returns the names of this host's containers that pass the filters, except for those with certain ids.
-func (p manager) list(ctx context.Context, but []string, filters ...string) (names []string, err error) {
+func (p podmanManager) list(ctx context.Context, but []string, filters ...string) (names []string, err error) {
 	var all []struct {
 		ID    string
 		Names [1]string
@@ -136,7 +136,7 @@ func (n podmanNetwork) differences(inv workerapi.Inventory, info podmanInfo) (fo
 }
 
 // CheckTarget implements container.Mover.
-func (p manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+func (p podmanManager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
 	var found container.Findings
 	var info podmanInfo
 	c := inv.Container
@@ -159,7 +159,7 @@ func (p manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 }
 
 // checkNames refuses a container whose id, name or named volumes are in use on this host.
-func (p manager) checkNames(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found container.Findings, err error) {
+func (p podmanManager) checkNames(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found container.Findings, err error) {
 	c := inv.Container
 	for _, name := range []string{c.ID, c.Name} {
 		other, err := inspect[podmanContainer](ctx, "container", name)
@@ -174,8 +174,8 @@ func (p manager) checkNames(ctx context.Context, inv workerapi.Inventory, info p
 			break
 		}
 	}
-	taken, err := checks.VolumesFree(workload.Podman, info.Store.VolumePath, inv.Spec, func(name string) (checks.Volume, string, error) {
-		v, err := inspect[checks.Volume](ctx, "volume", name)
+	taken, err := checks.VolumesFree(workload.Podman, info.Store.VolumePath, inv.Spec, func(name string) (checks.NamedVolume, string, error) {
+		v, err := inspect[checks.NamedVolume](ctx, "volume", name)
 		if err != nil {
 			return v, "", err
 		}
@@ -186,7 +186,7 @@ func (p manager) checkNames(ctx context.Context, inv workerapi.Inventory, info p
 }
 
 // checkNetworks checks that the container's networks exist and its addresses are free.
-func (manager) checkNetworks(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found container.Findings, err error) {
+func (podmanManager) checkNetworks(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found container.Findings, err error) {
 	for _, name := range slices.Sorted(maps.Keys(inv.Container.Networks)) {
 		n, err := inspect[podmanNetwork](ctx, "network", name)
 		if err == nil {
@@ -210,6 +210,6 @@ func (manager) checkNetworks(ctx context.Context, inv workerapi.Inventory, info 
 	return found, nil
 }
 
-func (p manager) checkImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (container.Findings, error) {
+func (p podmanManager) checkImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (container.Findings, error) {
 	return checks.ImageFits(ctx, p, inv.Container, info.Store.GraphRoot)
 }

@@ -1,5 +1,5 @@
 // Package probes answers the kubelet's TCP, HTTP, HTTPS and gRPC probes of a container that cannot, so that the kubelet does
-// not kill it. Start with Answer.
+// not kill it. Start with probeAnswer.
 package probes
 
 import (
@@ -26,9 +26,9 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Answer takes the connections that this host makes to the probed ports of a pod, until stop is called or this process
+// probeAnswer takes the connections that this host makes to the probed ports of a pod, until stop is called or this process
 // ends. netns is the pod's network. A client that is no probe is disconnected.
-func Answer(netns string, p workload.Probes) (stop func(), err error) {
+func probeAnswer(netns string, p workload.Probes) (stop func(), err error) {
 	var open []io.Closer
 	stop = func() {
 		for _, c := range slices.Backward(open) {
@@ -44,7 +44,7 @@ func Answer(netns string, p workload.Probes) (stop func(), err error) {
 		if l, err = listen(at.Addr()); err != nil {
 			break
 		}
-		open = append(open, Serve(l, p))
+		open = append(open, serveProbes(l, p))
 		var rules io.Closer
 		port := netip.MustParseAddrPort(l.Addr().String()).Port()
 		if rules, err = network.Redirect(fmt.Sprintf("drover-probes-%d-%d", os.Getpid(), i), at.Addr(), p.Ports, port); err != nil {
@@ -66,8 +66,8 @@ func listen(like netip.Addr) (net.Listener, error) {
 	return net.Listen("tcp6", "[::1]:0")
 }
 
-// Serve answers the probes that arrive at a listener, until the result is closed.
-func Serve(l net.Listener, p workload.Probes) io.Closer {
+// serveProbes answers the probes that arrive at a listener, until the result is closed.
+func serveProbes(l net.Listener, p workload.Probes) io.Closer {
 	s := &http.Server{ReadHeaderTimeout: time.Second, Protocols: new(http.Protocols), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetUnencryptedHTTP2(true)

@@ -16,7 +16,7 @@ func TestOnlyProbesAreAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer Serve(l, workload.Probes{Paths: []string{"/healthz"}}).Close()
+	defer serveProbes(l, workload.Probes{Paths: []string{"/healthz"}}).Close()
 	plain, grpc := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, &http.Transport{Protocols: new(http.Protocols)}
 	grpc.Protocols.SetUnencryptedHTTP2(true)
 	for _, c := range []struct {

@@ -27,7 +27,7 @@ func AwaitAbsent(path, name string) error {
 	return retire(container.Container{Name: name, Definitions: []string{path}}, "It has not come to this host with its project.\n")
 }
 
-// HasLeft reports whether a container that is Away from a compose file has been on this host, and may have old data here.
+// HasLeft reports whether a container that is RetiredContainers from a compose file has been on this host, and may have old data here.
 func HasLeft(path, name string) bool {
 	text, _ := ReadNote(path+container.AwaySuffix, name) // in doubt it has
 	return text == ""
@@ -98,8 +98,8 @@ func IsLocal(path string) bool {
 	}, at.Type)
 }
 
-// Away returns the names of the containers for which a compose file is retired.
-func Away(path string) (names []string) {
+// RetiredContainers returns the names of the containers for which a compose file is retired.
+func RetiredContainers(path string) (names []string) {
 	if CurrentPath(path) == path {
 		return nil
 	}

@@ -20,8 +20,8 @@ const endedNote = "drover-ended"
 
 func endedPinFile(id string) string { return pinFile(id + "-ended") }
 
-// Ended returns the containers that SetEnded has listed for c and that still exist, as far as blocking them needs.
-func Ended(c container.Container) (all []container.Container) {
+// EndedContainers returns the containers that SetEnded has listed for c and that still exist, as far as blocking them needs.
+func EndedContainers(c container.Container) (all []container.Container) {
 	if c.Home == "" {
 		return nil
 	}
@@ -48,7 +48,7 @@ func SetEnded(c container.Container, ids []string) error {
 		return errs.Except(os.Remove(endedPinFile(c.ID)), fs.ErrNotExist)
 	}
 	var rules []byte
-	for _, e := range Ended(c) {
+	for _, e := range EndedContainers(c) {
 		rules = append(rules, pinRulesIn(endedPinFile(c.ID), e)...)
 	}
 	return durable.ReplaceShared(endedPinFile(c.ID), rules, 0o644)
@@ -56,7 +56,7 @@ func SetEnded(c container.Container, ids []string) error {
 
 // BlockEnded blocks the starts of the ended containers that c carries.
 func BlockEnded(c container.Container) (err error) {
-	for _, e := range Ended(c) {
+	for _, e := range EndedContainers(c) {
 		err = errors.Join(err, BlockFile(e.BlockPath()))
 	}
 	return err
@@ -64,7 +64,7 @@ func BlockEnded(c container.Container) (err error) {
 
 // UnblockEnded undoes BlockEnded, and what a boot has done. It leaves out a container that is disarmed as a workload.
 func UnblockEnded(c container.Container) (err error) {
-	for _, e := range Ended(c) {
+	for _, e := range EndedContainers(c) {
 		if !container.Exists(filepath.Join(e.Home, PolicyNote)) {
 			err = errors.Join(err, UnblockFile(e.BlockPath()))
 		}

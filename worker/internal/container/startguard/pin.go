@@ -29,15 +29,15 @@ f! %[2]s 0600 - - - see %[3]s
 
 func pinFile(id string) string { return "/etc/tmpfiles.d/drover-" + id + ".conf" }
 
-// Pin keeps a container from being started after the host's next boot, until container.Runner.Rearm.
-func Pin(c container.Container) error {
+// PinStarts keeps a container from being started after the host's next boot, until container.Runner.Rearm.
+func PinStarts(c container.Container) error {
 	if HasPin(c.ID) {
 		return nil
 	}
 	return WritePin(c)
 }
 
-// WritePin writes all files of Pin, also those that are there.
+// WritePin writes all files of PinStarts, also those that are there.
 func WritePin(c container.Container) error {
 	if err := writeBootDropIn(c); err != nil {
 		return err
@@ -63,8 +63,8 @@ func pinRulesIn(file string, c container.Container) string {
 	return fmt.Sprintf(pinRulesText, quoted(block), quoted(filepath.Join(block, "README")), file)
 }
 
-// Unpin undoes Pin.
-func Unpin(id string) (err error) {
+// UnpinStarts undoes PinStarts.
+func UnpinStarts(id string) (err error) {
 	unit, link := pinUnitFiles(id)
 	byName, byNameLink := nameUnitFiles(id)
 	for _, file := range []string{link, unit, byNameLink, byName, pinToken(id), endedPinFile(id), pinFile(id)} {
@@ -78,7 +78,7 @@ func Unpin(id string) (err error) {
 
 func remove(file string) error { return errs.Except(os.Remove(file), fs.ErrNotExist) }
 
-// HasPin reports whether Pin has taken effect, and Unpin has not.
+// HasPin reports whether PinStarts has taken effect, and UnpinStarts has not.
 func HasPin(id string) bool {
 	_, err := os.Lstat(pinFile(id))
 	return err == nil

@@ -7,9 +7,9 @@ import (
 	"drover/worker/internal/container"
 )
 
-// Reinstate is RestoreDefinitions for a container of a compose project that may have been removed. It also removes the
+// ReinstateStarts is RestoreDefinitions for a container of a compose project that may have been removed. It also removes the
 // directory that a boot has made to block the starts of such a container.
-func Reinstate(c *container.Container) error {
+func ReinstateStarts(c *container.Container) error {
 	if c == nil || c.Compose.Project == "" {
 		return nil
 	}

@@ -21,7 +21,7 @@ func isRemoved(c container.Container) bool { return !container.Exists(filepath.D
 // LacksBlock reports whether the container exists, and its starts are not blocked.
 func LacksBlock(c container.Container) bool { return !c.IsBlocked() && !isRemoved(c) }
 
-// LacksPin reports whether the container exists, and a file of Pin is missing or changed.
+// LacksPin reports whether the container exists, and a file of PinStarts is missing or changed.
 func LacksPin(c container.Container) bool {
 	has, _ := os.ReadFile(pinFile(c.ID)) // what cannot be read is not intact
 	intact := string(has) == pinRules(c) && !lacksBootDropIn(c)
@@ -33,9 +33,9 @@ func LacksPin(c container.Container) bool {
 	return !intact && !isRemoved(c)
 }
 
-// Errno returns the errno in the chain of err, or else err. Unlike the text of a failed write, which names a temporary
+// PlainErrno returns the errno in the chain of err, or else err. Unlike the text of a failed write, which names a temporary
 // file, it is the same at each attempt.
-func Errno(err error) error {
+func PlainErrno(err error) error {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno
 	}

@@ -119,7 +119,7 @@ func (tree *Tree) ReadSandbox(t engine.Tree) {
 			living = append(living, p.Pid)
 		}
 	}
-	if s := sandbox.Of(t.Pid); tree.IsService && s.FitsPlaceholder(living) {
+	if s := sandbox.SandboxOf(t.Pid); tree.IsService && s.FitsPlaceholder(living) {
 		tree.Sandbox, tree.UsesPlaceholder = s, true
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// Anonymous collects the facts about a tree's anonymous inodes: kernel objects without a path, such as an io_uring or
+// anonymousFiles collects the facts about a tree's anonymous inodes: kernel objects without a path, such as an io_uring or
 // an inotify instance.
-type Anonymous struct {
+type anonymousFiles struct {
 	tree          *base.Tree
 	undumpable    []base.Owner // the objects that CRIU cannot dump; What is the type, such as "userfaultfd"
 	rings         []base.Owner // the io_uring instances that cannot move; What is the reason
@@ -18,8 +18,8 @@ type Anonymous struct {
 	droppedEvents []base.Owner // processes with unread events in an inotify instance that also reports reads
 }
 
-// NewAnonymous returns an empty collection for a tree.
-func NewAnonymous(tree *base.Tree) *Anonymous { return &Anonymous{tree: tree} }
+// newAnonymous returns an empty collection for a tree.
+func newAnonymous(tree *base.Tree) *anonymousFiles { return &anonymousFiles{tree: tree} }
 
 // dumpable lists the types of anonymous inode that CRIU can dump.
 var dumpable = []string{"eventfd", "eventpoll", "inotify", "signalfd", "timerfd", "fanotify", "pidfd", "bpf-map"}
@@ -34,7 +34,7 @@ var anonymousFixes = map[string]string{
 
 // Note records an anonymous inode if CRIU cannot dump it. path is its name in /proc, such as "anon_inode:[eventfd]",
 // or just its type.
-func (src *Anonymous) Note(p *base.Process, path string) {
+func (src *anonymousFiles) Note(p *base.Process, path string) {
 	name := strings.Trim(strings.TrimPrefix(path, "anon_inode:"), "[]")
 	if path == iouring.Name {
 		src.withRings = slices.Compact(append(src.withRings, p.Pid))
@@ -44,7 +44,7 @@ func (src *Anonymous) Note(p *base.Process, path string) {
 }
 
 // Check refuses each type of anonymous inode that CRIU cannot dump.
-func (src *Anonymous) Check(f *base.Findings) {
+func (src *anonymousFiles) Check(f *base.Findings) {
 	src.checkRings(f)
 	f.RefuseEach("descriptors", src.undumpable, anonymousFixes, "close it before the move", "%s cannot be dumped: %s")
 }

@@ -16,33 +16,33 @@ import (
 
 // These are descriptors that block a dump for as long as they stay open.
 var (
-	ThreadPidfd = &base.Blocker{
+	threadPidfd = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has a pidfd of a thread, which CRIU cannot dump",
 		Fix:    "close it before the move",
 	}
-	OuterPidfd = &base.Blocker{
+	outerPidfd = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has a pidfd of a process that stays behind: ",
 		Fix:    "close it before the move, or adopt the processes' common parent",
 	}
-	PacketPipe = &base.Blocker{
+	packetPipe = &base.Blocker{
 		Check:  "pipes",
 		Detail: "has a pipe in packet mode (O_DIRECT), which CRIU cannot dump",
 		Fix:    "try again when it has closed that pipe, or move it with --mode cold",
 	}
-	ThreadFile = &base.Blocker{Check: "descriptors", Detail: taskstate.ThreadFile.Detail, Fix: taskstate.ThreadFile.Fix}
-	RootsFile  = &base.Blocker{Check: "descriptors", Detail: taskstate.RootsFile.Detail, Fix: taskstate.RootsFile.Fix}
-	PathOnly   = &base.Blocker{
+	threadFile = &base.Blocker{Check: "descriptors", Detail: taskstate.ThreadFile.Detail, Fix: taskstate.ThreadFile.Fix}
+	rootsFile  = &base.Blocker{Check: "descriptors", Detail: taskstate.RootsFile.Detail, Fix: taskstate.RootsFile.Fix}
+	pathOnly   = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has an O_PATH descriptor that CRIU cannot restore, of ",
 		Fix:    "try again when it has closed that descriptor, or move it with --mode cold",
 	}
 )
 
-// SuspectPathOnly adds a suspect, and returns true, for an O_PATH descriptor of an object that CRIU does not restore by
+// suspectPathOnly adds a suspect, and returns true, for an O_PATH descriptor of an object that CRIU does not restore by
 // its path, such as a FIFO or a memfd.
-func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) bool {
+func suspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) bool {
 	var st unix.Stat_t
 	if base.FlagsIn(info)&unix.O_PATH == 0 || unix.Stat(link, &st) != nil {
 		return false
@@ -52,22 +52,22 @@ func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) 
 	case kind == unix.S_IFREG, kind == unix.S_IFDIR, kind == unix.S_IFLNK, kind == unix.S_IFCHR && unix.Major(st.Rdev) == majorMemory:
 		return false
 	}
-	tree.Suspects.Add(PathOnly, p.Owns(path), func() bool {
+	tree.Suspects.Add(pathOnly, p.Owns(path), func() bool {
 		now, _ := os.Readlink(link)
 		return now == path && base.FlagsIn(base.FDInfo(p.Pid, filepath.Base(link)))&unix.O_PATH != 0
 	})
 	return true
 }
 
-// SuspectKernelFile adds a suspect, and returns true, for a descriptor of a file in a thread's directory of /proc, and of one that
+// suspectKernelFile adds a suspect, and returns true, for a descriptor of a file in a thread's directory of /proc, and of one that
 // would give the process root's rights.
-func SuspectKernelFile(tree *base.Tree, p *base.Process, link, path string) bool {
+func suspectKernelFile(tree *base.Tree, p *base.Process, link, path string) bool {
 	var blocker *base.Blocker
 	switch {
 	case taskstate.IsThreadFile(p.Pid, path):
-		blocker = ThreadFile
+		blocker = threadFile
 	case taskstate.GainsAsRoots(p.Pid, link, path):
-		blocker = RootsFile
+		blocker = rootsFile
 	default:
 		return false
 	}
@@ -78,12 +78,12 @@ func SuspectKernelFile(tree *base.Tree, p *base.Process, link, path string) bool
 	return true
 }
 
-// SuspectPackets adds a suspect if a pipe or FIFO is in packet mode. info is the descriptor's fdinfo.
-func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
-	if base.FlagsIn(info)&unix.O_DIRECT == 0 || tree.Suspects.Count(PacketPipe) > 0 {
+// suspectPackets adds a suspect if a pipe or FIFO is in packet mode. info is the descriptor's fdinfo.
+func suspectPackets(tree *base.Tree, p *base.Process, info string) {
+	if base.FlagsIn(info)&unix.O_DIRECT == 0 || tree.Suspects.Count(packetPipe) > 0 {
 		return
 	}
-	tree.Suspects.Add(PacketPipe, p.Owns(""), base.Recurs(func() bool {
+	tree.Suspects.Add(packetPipe, p.Owns(""), base.Recurs(func() bool {
 		for _, p := range tree.CurrentProcs() {
 			for d := range fdtable.NotConnections(p.Pid) {
 				var st unix.Stat_t
@@ -97,14 +97,14 @@ func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
 	}))
 }
 
-// SuspectPidfd adds a suspect if a pidfd refers to a thread, or to a process outside the tree.
-func SuspectPidfd(tree *base.Tree, p *base.Process, fd, info string) {
+// suspectPidfd adds a suspect if a pidfd refers to a thread, or to a process outside the tree.
+func suspectPidfd(tree *base.Tree, p *base.Process, fd, info string) {
 	const ofThread = unix.O_EXCL // PIDFD_THREAD
 	same := func() bool { return base.FDInfo(p.Pid, fd) == info }
 	switch pid := proc.Fields(info).Int("Pid"); {
 	case base.FlagsIn(info)&ofThread != 0:
-		tree.Suspects.Add(ThreadPidfd, p.Owns(""), same)
+		tree.Suspects.Add(threadPidfd, p.Owns(""), same)
 	case pid > 0 && !tree.Members[pid]: // Members later gains processes that were forked during the walk
-		tree.Suspects.Add(OuterPidfd, p.Owns(strconv.Itoa(pid)+" ("+base.CommOf(pid)+")"), func() bool { return same() && !tree.Members[pid] })
+		tree.Suspects.Add(outerPidfd, p.Owns(strconv.Itoa(pid)+" ("+base.CommOf(pid)+")"), func() bool { return same() && !tree.Members[pid] })
 	}
 }

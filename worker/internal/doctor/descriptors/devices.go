@@ -31,8 +31,8 @@ const (
 	minorMemoryPort = 4
 )
 
-// Devices collects the facts about the devices and terminals that a tree has open or mapped.
-type Devices struct {
+// openDevices collects the facts about the devices and terminals that a tree has open or mapped.
+type openDevices struct {
 	Tuns []base.Owner // processes that have /dev/net/tun open
 
 	tree       *base.Tree
@@ -42,14 +42,14 @@ type Devices struct {
 	ptys       map[string]base.Owner // pseudo-terminals whose slave side the tree has, by "/dev/pts/N"
 }
 
-// NewDevices returns an empty collection for a tree.
-func NewDevices(tree *base.Tree) *Devices {
-	return &Devices{tree: tree, masters: map[string]bool{}, ptys: map[string]base.Owner{}}
+// newDevices returns an empty collection for a tree.
+func newDevices(tree *base.Tree) *openDevices {
+	return &openDevices{tree: tree, masters: map[string]bool{}, ptys: map[string]base.Owner{}}
 }
 
 // Note classifies a device that a process has open or mapped. link leads to it through /proc, and info is the
 // descriptor's fdinfo, or "" for a mapping.
-func (src *Devices) Note(p *base.Process, link, path, info string, st unix.Stat_t) {
+func (src *openDevices) Note(p *base.Process, link, path, info string, st unix.Stat_t) {
 	major, minor := unix.Major(st.Rdev), unix.Minor(st.Rdev)
 	switch {
 	case major == majorMemory && minor != minorMemoryMem && minor != minorMemoryPort:
@@ -87,7 +87,7 @@ func isControlling(p *base.Process, link string) bool {
 }
 
 // FindTerminals finds terminals whose master side is outside the tree, and so cannot move.
-func (src *Devices) FindTerminals() {
+func (src *openDevices) FindTerminals() {
 	if !src.tree.HasOwnMounts() {
 		src.tree.Inv.Terminals = slices.Sorted(maps.Keys(src.masters))
 	}
@@ -116,12 +116,12 @@ func terminalName(tty int) string {
 }
 
 // Check refuses each device that CRIU cannot dump.
-func (src *Devices) Check(f *base.Findings) {
+func (src *openDevices) Check(f *base.Findings) {
 	f.RefuseEach("devices", src.undumpable, nil, "close the device before the move; a GPU needs a CRIU plugin that drover does not use", "device %s cannot be dumped: %s")
 }
 
 // CheckTerminals refuses a tree that uses a terminal which stays on this host.
-func (src *Devices) CheckTerminals(f *base.Findings) (refused bool) {
+func (src *openDevices) CheckTerminals(f *base.Findings) (refused bool) {
 	if len(src.terminals) == 0 {
 		return false
 	}
@@ -133,8 +133,8 @@ func (src *Devices) CheckTerminals(f *base.Findings) (refused bool) {
 	return true
 }
 
-// TakenTerminals returns those of a tree's pseudo-terminals whose numbers are in use on this host.
-func TakenTerminals(inv workerapi.Inventory) (taken []string) {
+// takenTerminals returns those of a tree's pseudo-terminals whose numbers are in use on this host.
+func takenTerminals(inv workerapi.Inventory) (taken []string) {
 	for _, name := range inv.Terminals {
 		if _, err := os.Lstat(filepath.Join("/dev/pts", filepath.Base(name))); err == nil {
 			taken = append(taken, name)
@@ -143,8 +143,8 @@ func TakenTerminals(inv workerapi.Inventory) (taken []string) {
 	return taken
 }
 
-// CheckTakenTerminals refuses a target on which CRIU could not give the tree's terminals their numbers.
-func CheckTakenTerminals(f *base.Findings, taken []string) {
+// checkTakenTerminals refuses a target on which CRIU could not give the tree's terminals their numbers.
+func checkTakenTerminals(f *base.Findings, taken []string) {
 	if len(taken) > 0 {
 		f.Refuse("terminal", "log out there, or start the service with `drover run NAME -- COMMAND`, which gives it terminals of its own",
 			"the service's terminals are taken here: %s", base.Some(taken))

@@ -23,9 +23,9 @@ var unreadEvents = &base.Blocker{
 
 // NoteInotify handles an inotify descriptor with queued events, which a dump loses. They block the move while they stay
 // unread. If the instance also reports reads, drover's own reads may cause them, so the operator may accept their loss.
-func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
+func (src *anonymousFiles) NoteInotify(p *base.Process, fd string) {
 	number, _ := strconv.Atoi(fd)
-	switch waits := func() bool { return watches.Unread(p.Pid, number) }; {
+	switch waits := func() bool { return watches.HasUnreadEvents(p.Pid, number) }; {
 	case !waits():
 	case watches.SeesReads(p.Pid, number):
 		src.droppedEvents = append(src.droppedEvents, p.Owns(""))
@@ -35,16 +35,16 @@ func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
 }
 
 // CheckDroppedEvents refuses to lose queued inotify events.
-func (src *Anonymous) CheckDroppedEvents(f *base.Findings) {
+func (src *anonymousFiles) CheckDroppedEvents(f *base.Findings) {
 	if len(src.droppedEvents) > 0 {
 		f.Undecided("inotify", "inotify:"+src.droppedEvents[0].Comm, "move it when it has read them, if they matter",
 			"process %s has inotify events that it has not read, and loses them; drover's own reads of its files may be among them", src.droppedEvents[0])
 	}
 }
 
-// CheckWatches refuses a tree with an inotify watch on an overlayfs file whose path cannot be determined.
-func CheckWatches(tree *base.Tree) {
-	if tree.Container != nil && len(WatchersOfRoot(tree)) > 0 {
+// checkWatches refuses a tree with an inotify watch on an overlayfs file whose path cannot be determined.
+func checkWatches(tree *base.Tree) {
+	if tree.Container != nil && len(watchersOfRoot(tree)) > 0 {
 		return // it is refused already
 	}
 	f := &tree.Findings
@@ -57,9 +57,9 @@ func CheckWatches(tree *base.Tree) {
 	}
 }
 
-// WatchersOfRoot lists the processes with an inotify watch in the container's root. CRIU reopens watched files by their
+// watchersOfRoot lists the processes with an inotify watch in the container's root. CRIU reopens watched files by their
 // file handles, which that overlay does not provide.
-func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
+func watchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	var root unix.Stat_t
 	if unix.Stat(proc.Path(tree.Procs[0].Pid, "root"), &root) != nil {
 		return nil // it has ended
@@ -76,10 +76,10 @@ func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	return all
 }
 
-// CheckTailCommands reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also
+// checkTailCommands reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also
 // on the source, and GNU tail exits. If tail is the root, or keeps a container's start script alive, the tree would be
 // lost.
-func CheckTailCommands(tree *base.Tree) {
+func checkTailCommands(tree *base.Tree) {
 	f := &tree.Findings
 	for i, p := range tree.Procs {
 		if p.Comm != "tail" {

@@ -19,8 +19,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Locks collects the facts about a tree's file locks, leases and eventfd semaphores.
-type Locks struct {
+// fileLocks collects the facts about a tree's file locks, leases and eventfd semaphores.
+type fileLocks struct {
 	tree   *base.Tree
 	held   []base.Owner // all locks and leases; What is the path
 	shared []base.Owner // exclusive locks that other hosts see too, as on NFS; What is the path
@@ -29,8 +29,10 @@ type Locks struct {
 	posix  map[lockedFile]bool
 }
 
-// NewLocks returns an empty collection for a tree.
-func NewLocks(tree *base.Tree) *Locks { return &Locks{tree: tree, posix: map[lockedFile]bool{}} }
+// newLocks returns an empty collection for a tree.
+func newLocks(tree *base.Tree) *fileLocks {
+	return &fileLocks{tree: tree, posix: map[lockedFile]bool{}}
+}
 
 // lockedFile is a file on which a process has a POSIX lock.
 type lockedFile struct {
@@ -45,7 +47,7 @@ func locksIn(info string) bool {
 
 // NoteDescriptor records the locks in a descriptor's fdinfo. It also records an eventfd in semaphore mode, which CRIU
 // restores as an ordinary eventfd unless drover repairs it.
-func (src *Locks) NoteDescriptor(p *base.Process, fd, path, info string) {
+func (src *fileLocks) NoteDescriptor(p *base.Process, fd, path, info string) {
 	if locksIn(info) {
 		src.lock(p, path, info)
 	}
@@ -66,14 +68,14 @@ func (src *Locks) NoteDescriptor(p *base.Process, fd, path, info string) {
 
 // NoteMapping records a mapped file on which the same process has a POSIX lock. CRIU loses such a lock unless drover
 // repairs it. Call it after NoteDescriptor has seen all of the process's descriptors.
-func (src *Locks) NoteMapping(p *base.Process, path string) {
+func (src *fileLocks) NoteMapping(p *base.Process, path string) {
 	if src.posix[lockedFile{p.Pid, path}] {
 		src.tree.NeedsInjection(p.Owns("its locks on " + path))
 	}
 }
 
 // lock notes a descriptor that holds a lock or a lease.
-func (src *Locks) lock(p *base.Process, path, info string) {
+func (src *fileLocks) lock(p *base.Process, path, info string) {
 	src.held = append(src.held, p.Owns(path))
 	held := filelock.Parse(strings.NewReader(info))
 	if v, _ := base.VolumeOf(src.tree.Spec, path); held.Exclusive && locksReachOthers(src.tree.MountsOf(p), proc.Fields(info).Int("mnt_id"), v.Shared) {
@@ -96,7 +98,7 @@ func locksReachOthers(t mounts.Table, mount int, vouched bool) bool {
 }
 
 // FindLeases finds the write leases that a move would break.
-func (src *Locks) FindLeases() {
+func (src *fileLocks) FindLeases() {
 	if len(src.held) == 0 {
 		return
 	}
@@ -114,7 +116,7 @@ func (src *Locks) FindLeases() {
 
 // CheckUnmovable refuses the locks and leases that the restored tree could not take while the frozen original still
 // holds them.
-func (src *Locks) CheckUnmovable(f *base.Findings) {
+func (src *fileLocks) CheckUnmovable(f *base.Findings) {
 	if len(src.shared) > 0 {
 		f.Refuse("shared locks", "put the file on a volume that moves with the service, or stop the service and start it on the other host",
 			"process %s has locked %s, which other hosts see too: the target cannot take that lock while the source is held",
@@ -126,7 +128,7 @@ func (src *Locks) CheckUnmovable(f *base.Findings) {
 }
 
 // NoteFrozen records the locks and eventfd semaphores of a frozen process. It opens none of its files.
-func (src *Locks) NoteFrozen(p *base.Process) {
+func (src *fileLocks) NoteFrozen(p *base.Process) {
 	p.ParseStatus(proc.StatusHead(p.Pid))
 	fds := fdtable.NamesNotConnections(p.Pid)
 	locked := len(src.posix)
@@ -142,13 +144,13 @@ func (src *Locks) NoteFrozen(p *base.Process) {
 }
 
 // MayReachOtherHosts reports whether other hosts could see a lock of the tree.
-func (src *Locks) MayReachOtherHosts() bool {
+func (src *fileLocks) MayReachOtherHosts() bool {
 	return slices.ContainsFunc(src.tree.Spec.Volumes, func(v workload.Volume) bool { return v.Shared }) ||
 		slices.ContainsFunc(src.tree.MountsOf(&src.tree.Procs[0]), func(m *mountinfo.Info) bool { return slices.Contains(base.Distributed, m.FSType) })
 }
 
 // Check refuses the locks that cannot move, and sets CRIU's --file-locks if the tree holds any lock.
-func (src *Locks) Check(f *base.Findings, o *engine.Options) {
+func (src *fileLocks) Check(f *base.Findings, o *engine.Options) {
 	src.CheckUnmovable(f)
 	if len(src.unread) > 0 {
 		f.Undecided("descriptors", "eventfd:"+src.unread[0].Comm, "boot Linux 6.5 or later on this host, or use --mode cold",

@@ -15,11 +15,11 @@ import (
 const ringFix = "move it with --mode cold, or keep it from using io_uring: leave out --io-uring, " +
 	"or set SystemCallFilter=~io_uring_setup:ENOSYS in its unit, or innodb_use_native_aio=0 for MariaDB"
 
-// BusyRing is an io_uring in a state that plain ones have only for moments.
-var BusyRing = &base.Blocker{Check: "descriptors", Detail: "has an io_uring ", Fix: "try again when it is less busy, or " + ringFix, InPoints: true}
+// busyRing is an io_uring in a state that plain ones have only for moments.
+var busyRing = &base.Blocker{Check: "descriptors", Detail: "has an io_uring ", Fix: "try again when it is less busy, or " + ringFix, InPoints: true}
 
 // InspectRings adds to the inventory what the tree's io_uring instances need of a target, and finds those that cannot move.
-func (src *Anonymous) InspectRings() error {
+func (src *anonymousFiles) InspectRings() error {
 	var pids []int
 	hasFilters := false
 	for _, p := range src.tree.Procs {
@@ -33,7 +33,7 @@ func (src *Anonymous) InspectRings() error {
 	obstacle, isObstacle := errors.AsType[*iouring.Obstacle](err)
 	switch {
 	case isObstacle && obstacle.Passes:
-		src.tree.Suspects.Add(BusyRing, src.owner(obstacle.Pid, obstacle.What), func() bool {
+		src.tree.Suspects.Add(busyRing, src.owner(obstacle.Pid, obstacle.What), func() bool {
 			_, err := iouring.Read(iouring.Holders(pids))
 			return err != nil
 		})
@@ -55,7 +55,7 @@ func (src *Anonymous) InspectRings() error {
 	return nil
 }
 
-func (src *Anonymous) owner(pid int, what string) base.Owner {
+func (src *anonymousFiles) owner(pid int, what string) base.Owner {
 	i := slices.IndexFunc(src.tree.Procs, func(p base.Process) bool { return p.Pid == pid })
 	return src.tree.Procs[i].Owns(what)
 }
@@ -65,14 +65,14 @@ func mapsRing(pid int) (maps bool) {
 	return maps
 }
 
-func (src *Anonymous) checkRings(f *base.Findings) {
+func (src *anonymousFiles) checkRings(f *base.Findings) {
 	if len(src.rings) > 0 {
 		f.Refuse("descriptors", ringFix, "process %s has an io_uring %s, which cannot move", src.rings[0], src.rings[0].What)
 	}
 }
 
-// CheckRingsOnTarget refuses a host whose io_uring is not the one that the tree has come to know.
-func CheckRingsOnTarget(f *base.Findings, inv workerapi.Inventory) {
+// checkRingsOnTarget refuses a host whose io_uring is not the one that the tree has come to know.
+func checkRingsOnTarget(f *base.Findings, inv workerapi.Inventory) {
 	for _, need := range inv.Needs {
 		source, isRing := strings.CutPrefix(need, workerapi.Ring)
 		if !isRing {

@@ -26,35 +26,35 @@ const (
 	pieceSize = 16 << 20
 	// atOnce is how many files are open at the same time.
 	atOnce = 32
-	// maxKnown bounds the files that a Cache remembers.
+	// maxKnown bounds the files that a DigestCache remembers.
 	maxKnown = 100_000
 	// settled is more than the coarsest clock that a file system stamps changes with.
 	settled = time.Second
 )
 
-// File is a file to digest.
-type File struct {
+// digestedFile is a file to digest.
+type digestedFile struct {
 	Size int64 // small ones are read first
 	Open func() (*os.File, error)
 }
 
-// Sum is the result for one file.
-type Sum struct {
+// digestSum is the result for one file.
+type digestSum struct {
 	Digest string // hex; "" unless the file was read to its end
 	Left   int64  // bytes that are still to be read
 	Err    error  // why it cannot be read, or that it changed meanwhile
 }
 
-// Cache remembers what was read of files, by their inodes and times. It may be used by several goroutines.
-type Cache struct {
+// DigestCache remembers what was read of files, by their inodes and times. It may be used by several goroutines.
+type DigestCache struct {
 	readers chan struct{} // bounds the pieces that are read at once: half of the CPUs stay free
 	mu      sync.Mutex
 	known   map[identity]*pieces
 }
 
-// New returns an empty Cache.
-func New() *Cache {
-	return &Cache{readers: make(chan struct{}, max(1, runtime.NumCPU()/2)), known: map[identity]*pieces{}}
+// NewDigestCache returns an empty DigestCache.
+func NewDigestCache() *DigestCache {
+	return &DigestCache{readers: make(chan struct{}, max(1, runtime.NumCPU()/2)), known: map[identity]*pieces{}}
 }
 
 // identity changes with a file's content, except for writes through a mapping that began before the file was read.
@@ -81,10 +81,10 @@ type pieces struct {
 }
 
 // Sums hashes files until all are done or within has passed, and returns the result so far for each.
-func (c *Cache) Sums(ctx context.Context, files []File, within time.Duration) []Sum {
+func (c *DigestCache) Sums(ctx context.Context, files []digestedFile, within time.Duration) []digestSum {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	sums := make([]Sum, len(files))
+	sums := make([]digestSum, len(files))
 	order := make([]int, len(files))
 	for i := range files {
 		order[i] = i
@@ -102,19 +102,19 @@ func (c *Cache) Sums(ctx context.Context, files []File, within time.Duration) []
 	return sums
 }
 
-func (c *Cache) sum(ctx context.Context, file File) Sum {
+func (c *DigestCache) sum(ctx context.Context, file digestedFile) digestSum {
 	f, err := file.Open()
 	if err != nil {
-		return Sum{Err: err}
+		return digestSum{Err: err}
 	}
 	defer f.Close()
 	id, err := identify(f)
 	if err != nil {
-		return Sum{Err: err}
+		return digestSum{Err: err}
 	}
 	p := c.of(id)
 	if err := c.read(ctx, f, id, p); err != nil {
-		return Sum{Err: err}
+		return digestSum{Err: err}
 	}
 	now, err := identify(f)
 	if err == nil && now != id {
@@ -124,13 +124,13 @@ func (c *Cache) sum(ctx context.Context, file File) Sum {
 		c.forget(id) // a later change could bear the same time
 	}
 	if err != nil {
-		return Sum{Err: err}
+		return digestSum{Err: err}
 	}
 	return p.sum(id.size)
 }
 
 // read reads the pieces that are not known, until ctx is done.
-func (c *Cache) read(ctx context.Context, f *os.File, id identity, p *pieces) error {
+func (c *DigestCache) read(ctx context.Context, f *os.File, id identity, p *pieces) error {
 	// A leased file is read through its holder's open file description, on which the advice would stay.
 	if lease, _ := unix.FcntlInt(f.Fd(), unix.F_GETLEASE, 0); lease != unix.F_WRLCK {
 		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_NOREUSE) // it must not push out of the page cache what the host's programs use
@@ -157,7 +157,7 @@ func (c *Cache) read(ctx context.Context, f *os.File, id identity, p *pieces) er
 }
 
 // begin waits until another piece may be read; false if ctx is done before.
-func (c *Cache) begin(ctx context.Context) bool {
+func (c *DigestCache) begin(ctx context.Context) bool {
 	if ctx.Err() != nil {
 		return false
 	}
@@ -178,7 +178,7 @@ func digestPiece(f io.ReaderAt, offset, size int64) (sum [sha256.Size]byte, err 
 	return [sha256.Size]byte(h.Sum(nil)), nil
 }
 
-func (c *Cache) of(id identity) *pieces {
+func (c *DigestCache) of(id identity) *pieces {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.known[id]
@@ -192,7 +192,7 @@ func (c *Cache) of(id identity) *pieces {
 	return p
 }
 
-func (c *Cache) forget(id identity) {
+func (c *DigestCache) forget(id identity) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.known, id)
@@ -212,7 +212,7 @@ func (p *pieces) put(n int64, sum [sha256.Size]byte) {
 }
 
 // sum returns the digest of the pieces' digests, or else the bytes left to read.
-func (p *pieces) sum(size int64) Sum {
+func (p *pieces) sum(size int64) digestSum {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	whole, left := sha256.New(), size
@@ -225,7 +225,7 @@ func (p *pieces) sum(size int64) Sum {
 		left -= min(pieceSize, size-n*pieceSize)
 	}
 	if left > 0 {
-		return Sum{Left: left}
+		return digestSum{Left: left}
 	}
-	return Sum{Digest: hex.EncodeToString(whole.Sum(nil))}
+	return digestSum{Digest: hex.EncodeToString(whole.Sum(nil))}
 }

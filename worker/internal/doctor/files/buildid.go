@@ -12,7 +12,7 @@ import (
 )
 
 // buildID returns a mapped file's ELF build-id, or "". Each file is read once.
-func (src *Source) buildID(link string, st unix.Stat_t) string {
+func (src *filesSource) buildID(link string, st unix.Stat_t) string {
 	id := base.Inode{Dev: st.Dev, Ino: st.Ino}
 	known, ok := src.buildIDs[id]
 	if !ok {

@@ -15,7 +15,7 @@ import (
 
 // CheckFilesForStart checks, for a cold move, the files that the tree uses outside its volumes. The restarted workload
 // gets this host's versions. That is intended for programs, but loses data in files that it writes.
-func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory) {
+func (dst *filesTarget) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory) {
 	var programs, libraries, others, logs, uncompared []string
 	var unread []workerapi.File
 	said := len(f.List)

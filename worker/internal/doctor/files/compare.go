@@ -19,7 +19,7 @@ const compareByHand = "compare it by hand, as with sha256sum"
 
 // CheckFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
 // finding, so that the user can fix them together.
-func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
+func (dst *filesTarget) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 	const most = 20
 	bad, told := 0, 0
 	coming := dst.checkPrograms(f, inv)
@@ -65,7 +65,7 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 }
 
 // checkUnread refuses a move while some files are not yet fully hashed. The next check continues the hashing.
-func (dst *Target) checkUnread(f *base.Findings, inv workerapi.Inventory, unread []workerapi.File) {
+func (dst *filesTarget) checkUnread(f *base.Findings, inv workerapi.Inventory, unread []workerapi.File) {
 	if len(unread) == 0 {
 		return
 	}
@@ -140,7 +140,7 @@ func isPrepared(f workerapi.File) bool {
 }
 
 // fixFile returns the advice for a file that is missing or differs on the target.
-func (dst *Target) fixFile(inv workerapi.Inventory, want workerapi.File) string {
+func (dst *filesTarget) fixFile(inv workerapi.Inventory, want workerapi.File) string {
 	switch pkg := dst.Packages[want.Path]; {
 	case path.Dir(want.Path) == "/run/systemd/sessions":
 		return "it stands for a login, which systemd-logind ties to " + inv.Host + ": let those users log out, or move it with --mode cold; " +

@@ -27,10 +27,10 @@ func needsDigest(f workerapi.File) bool {
 }
 
 // digestFiles sets Digest and Unread for files, opening each with open.
-func digestFiles(ctx context.Context, c *digest.Cache, files []*workerapi.File, open func(workerapi.File) (*os.File, error)) {
-	wanted := make([]digest.File, len(files))
+func digestFiles(ctx context.Context, c *digest.DigestCache, files []*workerapi.File, open func(workerapi.File) (*os.File, error)) {
+	wanted := make([]digest.digestedFile, len(files))
 	for i, f := range files {
-		wanted[i] = digest.File{Size: f.Size, Open: func() (*os.File, error) { return open(*f) }}
+		wanted[i] = digest.digestedFile{Size: f.Size, Open: func() (*os.File, error) { return open(*f) }}
 	}
 	for i, sum := range c.Sums(ctx, wanted, readFor) {
 		files[i].Digest, files[i].Unread = sum.Digest, sum.Left
@@ -45,7 +45,7 @@ type link struct {
 }
 
 // Digest adds digests and origins to the tree's files, for comparison on the target.
-func (src *Source) Digest(ctx context.Context, c *digest.Cache) error {
+func (src *filesSource) Digest(ctx context.Context, c *digest.DigestCache) error {
 	root, m, err := src.view()
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (src *Source) Digest(ctx context.Context, c *digest.Cache) error {
 }
 
 // view returns a path to the tree's root directory, and the mounts visible from there.
-func (src *Source) view() (root string, m mounts.Table, err error) {
+func (src *filesSource) view() (root string, m mounts.Table, err error) {
 	if !src.tree.Inv.OwnMountNS {
 		m, err = mounts.Own()
 		return "/", m, err
@@ -77,7 +77,7 @@ func (src *Source) view() (root string, m mounts.Table, err error) {
 }
 
 // open opens a file that the tree has open or mapped, and verifies that it is still the same inode.
-func (src *Source) open(root, path string) (*os.File, error) {
+func (src *filesSource) open(root, path string) (*os.File, error) {
 	at := src.links[path]
 	for _, name := range []string{at.name, filepath.Join(root, path)} {
 		held, err := os.OpenFile(name, unix.O_PATH, 0)
@@ -95,7 +95,7 @@ func (src *Source) open(root, path string) (*os.File, error) {
 }
 
 // digestFiles hashes the local files that match the source's in everything but possibly content.
-func (dst *Target) digestFiles(ctx context.Context, inv workerapi.Inventory, r *roots, c *digest.Cache) {
+func (dst *filesTarget) digestFiles(ctx context.Context, inv workerapi.Inventory, r *roots, c *digest.DigestCache) {
 	var files []*workerapi.File
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]

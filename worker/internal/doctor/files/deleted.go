@@ -32,7 +32,7 @@ type deletedFile struct {
 }
 
 // noteDeleted records an open file whose name was deleted.
-func (src *Source) noteDeleted(p *base.Process, link, path string, st unix.Stat_t) {
+func (src *filesSource) noteDeleted(p *base.Process, link, path string, st unix.Stat_t) {
 	id := base.Inode{Dev: st.Dev, Ino: st.Ino}
 	if src.deletedIno[id] || st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		return
@@ -54,7 +54,7 @@ func (src *Source) noteDeleted(p *base.Process, link, path string, st unix.Stat_
 
 // CheckDeleted checks the files that are in use although their names were removed, and sets the options that CRIU needs
 // for them.
-func (src *Source) CheckDeleted(f *base.Findings, o *engine.Options) {
+func (src *filesSource) CheckDeleted(f *base.Findings, o *engine.Options) {
 	for _, inPoints := range []bool{false, true} {
 		if i := slices.IndexFunc(src.deleted, func(d deletedFile) bool { return d.sealed && d.inPoints == inPoints }); i >= 0 {
 			f.Refuse("files", "restart it", "process %s uses the deleted file %s, which its sandbox would not let a restore make", src.deleted[i].Owner, src.deleted[i].path)
@@ -92,7 +92,7 @@ func (src *Source) CheckDeleted(f *base.Findings, o *engine.Options) {
 
 // ApplyContainerMounts corrects, for a container, which unlinked files move along: all but those in a bind mount that
 // stays on the host.
-func (src *Source) ApplyContainerMounts() {
+func (src *filesSource) ApplyContainerMounts() {
 	for i, u := range src.unlinked {
 		src.unlinked[i].carried = src.tree.HostPath(u.path) == ""
 	}

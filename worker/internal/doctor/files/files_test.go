@@ -21,7 +21,7 @@ import (
 
 func TestTheRefusalOfALargeDeletedFileNamesTheLimit(t *testing.T) {
 	var f base.Findings
-	src := Source{deleted: []deletedFile{{path: "/tmp/big", size: 1<<30 + 1}}}
+	src := filesSource{deleted: []deletedFile{{path: "/tmp/big", size: 1<<30 + 1}}}
 	src.CheckDeleted(&f, &engine.Options{})
 	if len(f.List) != 1 || !strings.Contains(f.List[0].Detail, "1025 MiB") || !strings.Contains(f.List[0].Detail, "1 GiB") {
 		t.Errorf("%+v", f.List)
@@ -41,7 +41,7 @@ func TestAFileThatWasOnlyReadIsNotAskedOfTheTarget(t *testing.T) {
 	if err := unix.Stat(path, &st); err != nil {
 		t.Fatal(err)
 	}
-	src := NewSource(base.NewTree(workload.Spec{}), func(unix.Stat_t) bool { return false })
+	src := newFilesSource(base.NewTree(workload.Spec{}), func(unix.Stat_t) bool { return false })
 	src.NoteDescriptor(&base.Process{Pid: os.Getpid()}, osfile.Path(f), path, st, unix.O_RDONLY)
 	seen, ok := src.files[path]
 	if !ok || src.closed(seen) {
@@ -103,7 +103,7 @@ func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data", "/run/systemd/inhibit/1.ref": "/var/lib/web",
 	} {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
-		if got := new(Target).fixFile(inv, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume+"`") {
+		if got := new(filesTarget).fixFile(inv, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume+"`") {
 			t.Errorf("%s: %q, want a volume %s", file, got, volume)
 		}
 	}
@@ -130,7 +130,7 @@ func TestAColdMoveLeavesNoWritesInAFileThatIsEqualNow(t *testing.T) {
 		inv := workerapi.Inventory{Format: protocol.Current, Files: []workerapi.File{c.file}}
 		inv.Spec.Volumes = []workload.Volume{{Host: "/shared", Inside: "/shared", Shared: true}}
 		var f base.Findings
-		dst := Target{Files: map[string]workerapi.File{c.file.Path: c.file}}
+		dst := filesTarget{Files: map[string]workerapi.File{c.file.Path: c.file}}
 		dst.CheckFilesForStart(&f, inv)
 		if len(f.List) != 1 || strings.TrimSpace(f.List[0].Verdict+" "+f.List[0].Grade) != c.want {
 			t.Errorf("%s: %+v, want %s", c.file.Path, f.List, c.want)

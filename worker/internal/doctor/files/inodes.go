@@ -5,10 +5,10 @@ import (
 	"drover/worker/internal/tree/inodes"
 )
 
-// CheckInodes refuses a live move of a program whose sessions rely on inode numbers. A restore point is fine, because a
+// checkInodes refuses a live move of a program whose sessions rely on inode numbers. A restore point is fine, because a
 // recovery ends all sessions.
-func CheckInodes(tree *base.Tree) {
-	harm := inodes.Harm(tree.Pids())
+func checkInodes(tree *base.Tree) {
+	harm := inodes.InodeHarm(tree.Pids())
 	if harm == "" {
 		return
 	}

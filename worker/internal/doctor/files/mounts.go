@@ -19,7 +19,7 @@ import (
 )
 
 // ReadMounts reads what this host and the tree have mounted.
-func (src *Source) ReadMounts(root int) (err error) {
+func (src *filesSource) ReadMounts(root int) (err error) {
 	if !src.tree.Spec.SeesMounts() {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (src *Source) ReadMounts(root int) (err error) {
 
 // onHost reports whether an open file is in a file system that the host has mounted too. Such a file system does not
 // move with the tree.
-func (src *Source) onHost(link string) bool {
+func (src *filesSource) onHost(link string) bool {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {
 		return false
@@ -45,11 +45,11 @@ func (src *Source) onHost(link string) bool {
 }
 
 // usedMounts lists the mounts of the host that the tree's files and volumes are in.
-func (src *Source) usedMounts() (used []string) {
+func (src *filesSource) usedMounts() (used []string) {
 	if src.treeMounts == nil {
 		return nil
 	}
-	ofHost := hostmounts.Common(src.tree.Spec, src.treeMounts, src.hostMounts)
+	ofHost := hostmounts.CommonHostMounts(src.tree.Spec, src.treeMounts, src.hostMounts)
 	add := func(file string) {
 		for _, m := range ofHost {
 			if mounts.Below(m, file) && !slices.Contains(used, m) {
@@ -76,15 +76,15 @@ func (src *Source) usedMounts() (used []string) {
 	return used
 }
 
-// Mount describes the target's side of a mount point that the tree uses.
-type Mount struct {
+// sourceMount describes the target's side of a mount point that the tree uses.
+type sourceMount struct {
 	Here  bool // there is something at the path
 	Apart bool // a file system is mounted there
 	Fits  bool // the enclosing file system has that path too, beneath any local mounts
 }
 
 // InspectMounts examines what this host has at each mount point that the tree uses.
-func (dst *Target) InspectMounts(inv workerapi.Inventory) error {
+func (dst *filesTarget) InspectMounts(inv workerapi.Inventory) error {
 	if len(inv.Mounts) == 0 {
 		return nil
 	}
@@ -92,9 +92,9 @@ func (dst *Target) InspectMounts(inv workerapi.Inventory) error {
 	if err != nil {
 		return err
 	}
-	dst.Mounts = map[string]Mount{}
+	dst.Mounts = map[string]sourceMount{}
 	for i, path := range inv.Mounts {
-		var at Mount
+		var at sourceMount
 		_, err := os.Lstat(path)
 		at.Here = err == nil
 		if m, ok := here.At(path); ok {
@@ -116,7 +116,7 @@ func (dst *Target) InspectMounts(inv workerapi.Inventory) error {
 }
 
 // CheckMounts checks for the file systems that the tree uses. An ordinary directory will do if it has the tree's files.
-func (dst *Target) CheckMounts(f *base.Findings, inv workerapi.Inventory) {
+func (dst *filesTarget) CheckMounts(f *base.Findings, inv workerapi.Inventory) {
 	for _, path := range inv.Mounts {
 		switch {
 		case dst.lacks(inv, path):
@@ -128,7 +128,7 @@ func (dst *Target) CheckMounts(f *base.Findings, inv workerapi.Inventory) {
 }
 
 // lacks reports whether a file system that the tree uses is missing here, and files of the tree with it.
-func (dst *Target) lacks(inv workerapi.Inventory, mount string) bool {
+func (dst *filesTarget) lacks(inv workerapi.Inventory, mount string) bool {
 	at := dst.Mounts[mount]
 	return !at.Here || !at.Apart && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool {
 		_, here := dst.Files[f.Path]
@@ -136,8 +136,8 @@ func (dst *Target) lacks(inv workerapi.Inventory, mount string) bool {
 	})
 }
 
-// CoveredFile is the blocker of a file whose path now leads into another mount.
-var CoveredFile = &base.Blocker{
+// coveredFile is the blocker of a file whose path now leads into another mount.
+var coveredFile = &base.Blocker{
 	Check:  "mounts",
 	Detail: "uses a file that a later mount covers, which CRIU cannot dump: ",
 	Fix:    "unmount what covers it, or let the program close it",
@@ -145,7 +145,7 @@ var CoveredFile = &base.Blocker{
 
 // SuspectCovered adds a suspect if a later mount covers a file that a process uses, so that the file's path now leads
 // elsewhere.
-func (src *Source) SuspectCovered(p *base.Process, link, path string) {
+func (src *filesSource) SuspectCovered(p *base.Process, link, path string) {
 	id, ok := mountID(link)
 	at := onMount{id, path}
 	if !ok || src.uncovered[at] || strings.HasSuffix(path, base.DeletedMark) {
@@ -157,7 +157,7 @@ func (src *Source) SuspectCovered(p *base.Process, link, path string) {
 	if !found || top.ID == id || !slices.ContainsFunc(table, func(m *mountinfo.Info) bool { return m.ID == id }) || programs.Bound(table)[path] != "" {
 		return
 	}
-	src.tree.Suspects.Add(CoveredFile, p.Owns(path), func() bool {
+	src.tree.Suspects.Add(coveredFile, p.Owns(path), func() bool {
 		root, _ := os.Readlink(proc.Path(p.Pid, "root")) // in a chroot, the table's paths begin elsewhere
 		name, _ := os.Readlink(link)
 		used, _ := mountID(link)

@@ -17,7 +17,7 @@ import (
 
 // markPrograms marks the executables and libraries that a move can copy to a target which lacks them. It also records
 // those that an earlier move has copied here, and those that were deleted.
-func (src *Source) markPrograms() error {
+func (src *filesSource) markPrograms() error {
 	t := programs.Tree{Spec: src.tree.Spec, Pid: src.tree.Procs[0].Pid, Pids: src.tree.Pids()}
 	if !src.tree.Spec.Traits().Sandboxed || !src.tree.Inv.OwnMountNS {
 		src.markAdoptedPrograms(t)
@@ -36,7 +36,7 @@ func (src *Source) markPrograms() error {
 	for path := range bound { // it may not be running just now
 		var st unix.Stat_t
 		if link := proc.Path(t.Pid, "root") + path; unix.Stat(link, &st) == nil {
-			src.keep(link, path, st, Opening{Mapped: true})
+			src.keep(link, path, st, fileOpening{Mapped: true})
 		}
 	}
 	for path, f := range src.files {
@@ -53,7 +53,7 @@ func (src *Source) markPrograms() error {
 
 // markAdoptedPrograms is markPrograms for a tree whose mount namespace drover has not made. After a move, such a tree
 // has the copied programs open as deleted files.
-func (src *Source) markAdoptedPrograms(t programs.Tree) {
+func (src *filesSource) markAdoptedPrograms(t programs.Tree) {
 	copied := !src.tree.HasOwnMounts() && src.tree.Spec.Traits().Restarts && t.OneNamespace()
 	for path, f := range src.files {
 		_, inVolume := base.VolumeOf(src.tree.Spec, path)
@@ -74,7 +74,7 @@ func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, 
 
 // namelessPrograms moves deleted executables and libraries from the lists of deleted files to Inventory.Nameless.
 // drover copies them itself, so CRIU's limits do not apply.
-func (src *Source) namelessPrograms(t programs.Tree) {
+func (src *filesSource) namelessPrograms(t programs.Tree) {
 	if len(src.deleted)+len(src.unlinked) == 0 {
 		return
 	}
@@ -96,14 +96,14 @@ func (src *Source) namelessPrograms(t programs.Tree) {
 
 // isCopy reports whether an open file is a program that an earlier move has copied here, and that is not mounted over
 // its original path.
-func (src *Source) isCopy(path string, st unix.Stat_t) bool {
+func (src *filesSource) isCopy(path string, st unix.Stat_t) bool {
 	return src.tree.Spec.Traits().Sandboxed && st.Mode&unix.S_IFMT == unix.S_IFREG &&
 		(path == programs.Detached || mounts.Below(programs.Inside, path))
 }
 
 // CheckPrograms reports the programs that are copied to any target. It returns the ghost limit for when CRIU must
 // save them instead, in a checkpoint.
-func (src *Source) CheckPrograms(f *base.Findings) (ghostLimit uint32) {
+func (src *filesSource) CheckPrograms(f *base.Findings) (ghostLimit uint32) {
 	if src.copiesStuck {
 		f.Refuse("files", "start it anew, with this host's programs", "it has programs of another host, and several mount namespaces")
 	}
@@ -117,7 +117,7 @@ func (src *Source) CheckPrograms(f *base.Findings) (ghostLimit uint32) {
 }
 
 // lacking returns the tree's programs that this host does not have as they are on the source, and their size.
-func (dst *Target) lacking(inv workerapi.Inventory) (paths []string, bytes int64) {
+func (dst *filesTarget) lacking(inv workerapi.Inventory) (paths []string, bytes int64) {
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]
 		if c := compare(inv, want, have, here); comesWith(want) && (c.differs != "" || c.unread) {
@@ -128,7 +128,7 @@ func (dst *Target) lacking(inv workerapi.Inventory) (paths []string, bytes int64
 }
 
 // checkPrograms reports which programs will be copied to this host, and returns their paths.
-func (dst *Target) checkPrograms(f *base.Findings, inv workerapi.Inventory) []string {
+func (dst *filesTarget) checkPrograms(f *base.Findings, inv workerapi.Inventory) []string {
 	paths, bytes := dst.lacking(inv)
 	if len(paths) > 0 && dst.hasSpaceFor(f, "its programs and libraries", bytes) {
 		f.OK("files", "programs and libraries that differ or lack here come along (%d, %d MiB): %s",
@@ -138,7 +138,7 @@ func (dst *Target) checkPrograms(f *base.Findings, inv workerapi.Inventory) []st
 }
 
 // hasSpaceFor reports whether that many bytes fit into the worker's state directory, and adds a refusal if not.
-func (dst *Target) hasSpaceFor(f *base.Findings, what string, bytes int64) bool {
+func (dst *filesTarget) hasSpaceFor(f *base.Findings, what string, bytes int64) bool {
 	fits := dst.DiskFree >= bytes+base.DiskReserve
 	if !fits {
 		f.Refuse("disk", "free some there", "%d MiB free in the worker's state directory, %d MiB are needed for %s",
@@ -155,10 +155,10 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	return ", or start the service with `drover run NAME -- COMMAND`: programs do not come along with a service that has made mounts of its own"
 }
 
-// Wants returns the programs or the root that this host needs from a tree's source, or nil. It decides as CheckFiles
+// wantedPrograms returns the programs or the root that this host needs from a tree's source, or nil. It decides as CheckFiles
 // and CheckRoot do.
-func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (w *workerapi.Wanted, err error) {
-	if TakesRoot(inv) {
+func wantedPrograms(ctx context.Context, inv workerapi.Inventory, digests *digest.DigestCache) (w *workerapi.Wanted, err error) {
+	if takesRoot(inv) {
 		w = &workerapi.Wanted{Root: true}
 		for _, f := range inv.Files {
 			if f.Bound && !inv.Cold { // the root has another file beneath it
@@ -171,7 +171,7 @@ func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) 
 		return nil, nil
 	}
 	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !comesWith(f) })
-	dst := Target{Files: map[string]workerapi.File{}, Dirs: map[string]bool{}}
+	dst := filesTarget{Files: map[string]workerapi.File{}, Dirs: map[string]bool{}}
 	if err := dst.inspectFiles(ctx, inv, digests); err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// MeasureRoot measures the tree's root if it can be copied. The host's own root and network file systems cannot.
-func MeasureRoot(ctx context.Context, tree *base.Tree, w workload.Status) error {
+// measureRoot measures the tree's root if it can be copied. The host's own root and network file systems cannot.
+func measureRoot(ctx context.Context, tree *base.Tree, w workload.Status) error {
 	if tree.Spec.Rootfs == "" {
 		return nil
 	}
@@ -36,9 +36,9 @@ func MeasureRoot(ctx context.Context, tree *base.Tree, w workload.Status) error 
 	return err
 }
 
-// TakesRoot reports whether the tree's root is copied to this host. It is not if volume discovery is off, the tree has
+// takesRoot reports whether the tree's root is copied to this host. It is not if volume discovery is off, the tree has
 // no private root, and this host has that directory with content.
-func TakesRoot(inv workerapi.Inventory) bool {
+func takesRoot(inv workerapi.Inventory) bool {
 	if inv.Root == nil || inv.Spec.Rootfs == "" {
 		return false
 	}
@@ -46,8 +46,8 @@ func TakesRoot(inv workerapi.Inventory) bool {
 	return inv.OwnRoot || inv.Spec.FindVolumes || len(here) == 0
 }
 
-// BeyondRoot returns the files that a target must have even if the tree's root is copied: those in shared volumes.
-func BeyondRoot(inv workerapi.Inventory) []workerapi.File {
+// beyondRoot returns the files that a target must have even if the tree's root is copied: those in shared volumes.
+func beyondRoot(inv workerapi.Inventory) []workerapi.File {
 	return slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool {
 		_, inVolume := base.VolumeOf(inv.Spec, f.Path)
 		return !inVolume
@@ -55,7 +55,7 @@ func BeyondRoot(inv workerapi.Inventory) []workerapi.File {
 }
 
 // CheckRoot says which root the tree will have here.
-func (dst *Target) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
+func (dst *filesTarget) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
 	switch {
 	case inv.Root == nil:
 	case !dst.getsRoot:

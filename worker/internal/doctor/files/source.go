@@ -20,10 +20,10 @@ import (
 	"drover/worker/internal/tree/external"
 )
 
-// Source collects the files that a tree has open or mapped on its current host.
-type Source struct {
+// filesSource collects the files that a tree has open or mapped on its current host.
+type filesSource struct {
 	tree           *base.Tree
-	isSharedMemory func(unix.Stat_t) bool // see NewSource
+	isSharedMemory func(unix.Stat_t) bool // see newFilesSource
 	opener         *filelock.Opener       // opens the tree's files without breaking its leases
 
 	files     map[string]workerapi.File // the files that a target must have, by path
@@ -42,10 +42,10 @@ type Source struct {
 	largestProgram int64 // the size in bytes of the largest deleted program
 }
 
-// NewSource returns an empty Source for a tree. isSharedMemory recognises files, such as those in /dev/shm, that move
+// newFilesSource returns an empty filesSource for a tree. isSharedMemory recognises files, such as those in /dev/shm, that move
 // as the tree's shared memory, so that a target need not have them.
-func NewSource(tree *base.Tree, isSharedMemory func(unix.Stat_t) bool) *Source {
-	return &Source{
+func newFilesSource(tree *base.Tree, isSharedMemory func(unix.Stat_t) bool) *filesSource {
+	return &filesSource{
 		tree: tree, isSharedMemory: isSharedMemory, opener: filelock.Sparing(tree.Pids),
 		files: map[string]workerapi.File{}, links: map[string]link{}, buildIDs: map[base.Inode]string{},
 		uncovered: map[onMount]bool{}, deletedIno: map[base.Inode]bool{},
@@ -53,7 +53,7 @@ func NewSource(tree *base.Tree, isSharedMemory func(unix.Stat_t) bool) *Source {
 }
 
 // Finish writes the collected files and their mounts to the inventory. Call it after all processes have been walked.
-func (src *Source) Finish() error {
+func (src *filesSource) Finish() error {
 	if err := src.markPrograms(); err != nil {
 		return err
 	}
@@ -70,15 +70,15 @@ func (src *Source) Finish() error {
 
 // NoteDescriptor records an open file, directory or FIFO. link is the descriptor's path in /proc, and flags are the
 // flags of open(2).
-func (src *Source) NoteDescriptor(p *base.Process, link, path string, st unix.Stat_t, flags int) {
+func (src *filesSource) NoteDescriptor(p *base.Process, link, path string, st unix.Stat_t, flags int) {
 	if base.IsWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(src.opener, link, st.Size) {
 		src.databases = append(src.databases, database{p.Owns(path), sqlite.OpensWith(flags)})
 	}
-	src.Note(p, link, path, st, Opening{Writes: base.IsWritable(flags), Appends: flags&unix.O_APPEND != 0})
+	src.Note(p, link, path, st, fileOpening{Writes: base.IsWritable(flags), Appends: flags&unix.O_APPEND != 0})
 }
 
-// Opening describes how a process has opened a file.
-type Opening struct {
+// fileOpening describes how a process has opened a file.
+type fileOpening struct {
 	Mapped  bool
 	Writes  bool // this descriptor or mapping allows writing
 	Appends bool // it was opened with O_APPEND
@@ -86,7 +86,7 @@ type Opening struct {
 
 // Note records a file that a process has open or mapped. name leads to it through /proc, and path is its path as the
 // process sees it.
-func (src *Source) Note(p *base.Process, name, path string, st unix.Stat_t, how Opening) {
+func (src *filesSource) Note(p *base.Process, name, path string, st unix.Stat_t, how fileOpening) {
 	if unnamed(path) || src.isHostCache(path, st, how) {
 		return
 	}
@@ -105,7 +105,7 @@ func (src *Source) Note(p *base.Process, name, path string, st unix.Stat_t, how 
 }
 
 // keep adds a file to those that a target must have, or merges another use into its entry.
-func (src *Source) keep(name, path string, st unix.Stat_t, how Opening) {
+func (src *filesSource) keep(name, path string, st unix.Stat_t, how fileOpening) {
 	f, known := src.files[path]
 	if !known && len(src.files) >= base.MaxFiles {
 		src.tree.Inv.Truncated = true
@@ -127,7 +127,7 @@ func (src *Source) keep(name, path string, st unix.Stat_t, how Opening) {
 
 // closed reports whether a file that the tree was only reading has been closed since. The target need not match such a
 // file, for example /etc/hostname.
-func (src *Source) closed(f workerapi.File) bool {
+func (src *filesSource) closed(f workerapi.File) bool {
 	at := src.links[f.Path]
 	if f.Mapped || f.Append || at.more {
 		return false
@@ -147,14 +147,14 @@ func unnamed(path string) bool {
 }
 
 // exists reports whether path really names the file, since a real name may end in " (deleted)".
-func (src *Source) exists(p *base.Process, path string, st unix.Stat_t) bool {
+func (src *filesSource) exists(p *base.Process, path string, st unix.Stat_t) bool {
 	var now unix.Stat_t
 	return unix.Stat(proc.Path(p.Pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
 }
 
 // comesAlong reports whether the target need not have a file: it is on a volume that is copied, CRIU dumps it with one
 // of the tree's own mounts, or the kernel provides it.
-func (src *Source) comesAlong(link, path string) bool {
+func (src *filesSource) comesAlong(link, path string) bool {
 	if src.tree.Container != nil {
 		return src.tree.HostPath(path) == ""
 	}
@@ -186,18 +186,18 @@ func onRoot(link string, root int) bool {
 }
 
 // NoteWorkingDirectory records a process's working directory, which the target must have too.
-func (src *Source) NoteWorkingDirectory(p *base.Process) {
+func (src *filesSource) NoteWorkingDirectory(p *base.Process) {
 	link := proc.Path(p.Pid, "cwd")
 	path, err := os.Readlink(link)
 	var st unix.Stat_t
 	if err == nil && unix.Stat(link, &st) == nil {
-		src.Note(p, link, path, st, Opening{})
+		src.Note(p, link, path, st, fileOpening{})
 	}
 }
 
 // isHostCache reports whether a file that the tree only reads is the cache of a service, which the target need not
 // have.
-func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
+func (src *filesSource) isHostCache(path string, st unix.Stat_t, how fileOpening) bool {
 	s, is := external.OfCache(src.tree.Spec, path)
 	if is = is && !how.Writes && st.Mode&unix.S_IFMT == unix.S_IFREG; is {
 		services.NoteUse(src.tree, s)
@@ -207,7 +207,7 @@ func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
 
 // NoteUnixSocket records the path to which a unix socket is bound, if any. A restore binds the socket again, so the
 // target must have its directory.
-func (src *Source) NoteUnixSocket(name string) {
+func (src *filesSource) NoteUnixSocket(name string) {
 	if !strings.HasPrefix(name, "/") {
 		return
 	}

@@ -31,7 +31,7 @@ type database struct {
 
 // CheckDatabases refuses the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not
 // work within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
-func (src *Source) CheckDatabases() {
+func (src *filesSource) CheckDatabases() {
 	all := src.databases
 	if len(all) == 0 {
 		return
@@ -40,20 +40,20 @@ func (src *Source) CheckDatabases() {
 	all = slices.DeleteFunc(slices.Clone(all), func(d database) bool { return d.known })
 	if len(all) == 0 {
 		var paths []string
-		for _, group := range base.ByWhat(ownersOf(src.databases)) {
+		for _, group := range base.ByWhat(ownersOfDatabase(src.databases)) {
 			paths = append(paths, group[0].What)
 		}
 		f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", base.Some(paths))
 		return
 	}
-	for _, group := range base.ByWhat(ownersOf(all)) {
+	for _, group := range base.ByWhat(ownersOfDatabase(all)) {
 		f.Undecided("sqlite", "sqlite:"+group[0].What, "move it while it has the database closed, or with --mode cold",
 			"%s has a database of SQLite open: %s. Its SQLite seems older than 3.31, so it will not learn of its new inode. An old and a new connection then do not see each other's locks and may damage the database. Without WAL mode, an old connection can no longer write",
 			base.Who(group), group[0].What)
 	}
 }
 
-func ownersOf(all []database) (owners []base.Owner) {
+func ownersOfDatabase(all []database) (owners []base.Owner) {
 	for _, d := range all {
 		owners = append(owners, d.Owner)
 	}

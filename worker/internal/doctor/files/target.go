@@ -20,30 +20,30 @@ import (
 	"drover/worker/internal/doctor/digest"
 )
 
-// Target holds what a target host has at the paths that a tree uses.
-type Target struct {
+// filesTarget holds what a target host has at the paths that a tree uses.
+type filesTarget struct {
 	Files    map[string]workerapi.File // the inventory's files that exist here; BuildID is set only if the source's is
 	Dirs     map[string]bool           // whether the tree's root and each shared volume is a directory here
 	Packages map[string]string         // the Debian package of each file that is missing or differs
-	Mounts   map[string]Mount          // by the mount points in the inventory; set by InspectMounts
+	Mounts   map[string]sourceMount    // by the mount points in the inventory; set by InspectMounts
 	DiskFree int64                     // bytes free in the worker's state directory
 
 	getsRoot bool             // the tree's root directory will be copied here
 	opener   *filelock.Opener // opens files without breaking the leases of this host's programs
 }
 
-// InspectTarget examines this host's counterparts of the files in an inventory.
-func InspectTarget(ctx context.Context, inv workerapi.Inventory, diskFree int64, digests *digest.Cache) (Target, error) {
-	dst := Target{Files: map[string]workerapi.File{}, Dirs: map[string]bool{}, DiskFree: diskFree}
+// inspectFilesTarget examines this host's counterparts of the files in an inventory.
+func inspectFilesTarget(ctx context.Context, inv workerapi.Inventory, diskFree int64, digests *digest.DigestCache) (filesTarget, error) {
+	dst := filesTarget{Files: map[string]workerapi.File{}, Dirs: map[string]bool{}, DiskFree: diskFree}
 	if err := dst.inspectFiles(ctx, inv, digests); err != nil {
 		return dst, err
 	}
-	dst.Packages, dst.getsRoot = packagesOf(ctx, inv.Spec.Rootfs, dst.wrongFiles(inv)), TakesRoot(inv)
+	dst.Packages, dst.getsRoot = packagesOf(ctx, inv.Spec.Rootfs, dst.wrongFiles(inv)), takesRoot(inv)
 	return dst, nil
 }
 
 // inspectFiles fills Dirs and Files.
-func (dst *Target) inspectFiles(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) error {
+func (dst *filesTarget) inspectFiles(ctx context.Context, inv workerapi.Inventory, digests *digest.DigestCache) error {
 	for _, dir := range directories(inv.Spec) {
 		st, err := os.Stat(dir)
 		dst.Dirs[dir] = err == nil && st.IsDir()
@@ -107,7 +107,7 @@ func inspectFile(o *filelock.Opener, f *os.File, want workerapi.File) (have work
 }
 
 // CheckDirectories refuses a target that lacks the tree's root directory or one of its shared volumes.
-func (dst *Target) CheckDirectories(f *base.Findings, inv workerapi.Inventory) {
+func (dst *filesTarget) CheckDirectories(f *base.Findings, inv workerapi.Inventory) {
 	var gone []string
 	for _, dir := range directories(inv.Spec) {
 		if !dst.Dirs[dir] && (dir != inv.Spec.Rootfs || !dst.getsRoot) {
@@ -142,7 +142,7 @@ func packagesOf(ctx context.Context, rootfs string, paths []string) map[string]s
 }
 
 // wrongFiles returns the first few files that are missing or differ here.
-func (dst *Target) wrongFiles(inv workerapi.Inventory) (paths []string) {
+func (dst *filesTarget) wrongFiles(inv workerapi.Inventory) (paths []string) {
 	const most = 20
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]

@@ -32,13 +32,13 @@ type hostMemory struct {
 }
 
 // HasFile reports whether a file, under any name, is one of the shared-memory files that move with the tree.
-func (src *Source) HasFile(st unix.Stat_t) bool {
+func (src *ipcSource) HasFile(st unix.Stat_t) bool {
 	return slices.ContainsFunc(src.memory.files, func(f shmfiles.File) bool { return f.ID == shmfiles.ID{Device: st.Dev, Inode: st.Ino} })
 }
 
 // InspectHostMemory finds the tree's System V segments and shared-memory files among the host's. Call it before
 // HasFile.
-func (src *Source) InspectHostMemory(root int) (err error) {
+func (src *ipcSource) InspectHostMemory(root int) (err error) {
 	if src.tree.Spec.Traits().OwnSharedMemory {
 		return nil
 	}
@@ -63,7 +63,7 @@ const ownIPC = "start it with `drover run NAME -- COMMAND`, which gives it its o
 
 // CheckHostMemory adds the segments and files that InspectHostMemory has found to the dump's options, and refuses those
 // that cannot move.
-func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
+func (src *ipcSource) CheckHostMemory(f *base.Findings, o *engine.Options) {
 	m := src.memory
 	var names []string
 	for _, h := range m.segments {
@@ -103,7 +103,7 @@ func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
 
 // CheckSharers refuses a tree that shares memory with a process outside it. After a move, the two would work on
 // separate copies.
-func (src *Source) CheckSharers(w workload.Status) error {
+func (src *ipcSource) CheckSharers(w workload.Status) error {
 	m, f := src.memory, &src.tree.Findings
 	const fix = "end that process, or adopt the common parent of both"
 	foreign := func(pid int) bool { return !src.tree.Members[pid] && base.Outside(w)(pid) }
@@ -123,7 +123,7 @@ func (src *Source) CheckSharers(w workload.Status) error {
 }
 
 // closedMemory refuses to leave files in the host's /dev/shm that may be the tree's.
-func (src *Source) closedMemory() error {
+func (src *ipcSource) closedMemory() error {
 	if src.tree.Spec.Traits().OwnSharedMemory {
 		return nil
 	}
@@ -153,9 +153,9 @@ func attachedTo(segments []sysv.Held, which func(pid int) bool) (all []base.Owne
 	return all
 }
 
-// CheckTarget checks that the ids and paths of a tree's shared memory are free on this host, and that /dev/shm has
+// checkTarget checks that the ids and paths of a tree's shared memory are free on this host, and that /dev/shm has
 // enough space.
-func CheckTarget(f *base.Findings, inv workerapi.Inventory, runDir string) {
+func checkTarget(f *base.Findings, inv workerapi.Inventory, runDir string) {
 	left, _ := hostmemory.LeftBy(runDir, inv.Workload)             // after an error, nothing counts as a leftover that may be replaced
 	if why, _ := left.Displaces(inv.Options.Segments); why != "" { // the move reports an error
 		f.Warn("shm", "choose another target, or restart it after the move; `ipcs -mp` shows whose that segment is", "%s", why)
@@ -175,8 +175,8 @@ func CheckTarget(f *base.Findings, inv workerapi.Inventory, runDir string) {
 		}
 	}
 	var fs unix.Statfs_t
-	if need > 0 && unix.Statfs(shmfiles.Memory, &fs) == nil && fs.Blocks > 0 && need > int64(fs.Bavail)*fs.Bsize {
+	if need > 0 && unix.Statfs(shmfiles.Dir, &fs) == nil && fs.Blocks > 0 && need > int64(fs.Bavail)*fs.Bsize {
 		f.Refuse("shm", "free some there, or choose another target", "its files need %s in %s, and %s are free",
-			files.Megabytes(need), shmfiles.Memory, files.Megabytes(int64(fs.Bavail)*fs.Bsize))
+			files.Megabytes(need), shmfiles.Dir, files.Megabytes(int64(fs.Bavail)*fs.Bsize))
 	}
 }

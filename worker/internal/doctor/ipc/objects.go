@@ -19,12 +19,12 @@ import (
 
 // These are states of IPC objects that block a dump for as long as they persist.
 var (
-	AwaitsNotice = &base.Blocker{
+	awaitsNotice = &base.Blocker{
 		Check:  "message queues",
 		Detail: "has called mq_notify, which cannot be restored, on ",
 		Fix:    "try again when it has been notified, or move it with --mode cold",
 	}
-	HoldsUndo = &base.Blocker{
+	holdsUndo = &base.Blocker{
 		Check:  "semaphores",
 		Detail: "seems to hold a lock with SEM_UNDO, which cannot be restored, in ",
 		Fix:    "try again when it has released the lock, or move it with --mode cold",
@@ -49,7 +49,7 @@ type openQueue struct {
 
 // InspectObjects finds the tree's message queues and System V objects. Call it after NoteQueue has seen all
 // descriptors.
-func (src *Source) InspectObjects(root int) error {
+func (src *ipcSource) InspectObjects(root int) error {
 	if src.tree.HasKernelThread {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (src *Source) InspectObjects(root int) error {
 }
 
 // inspectQueues finds the POSIX message queues of a tree that has its own IPC namespace.
-func (src *Source) inspectQueues(root int) error {
+func (src *ipcSource) inspectQueues(root int) error {
 	ns, err := mqueue.Of(root)
 	if err != nil {
 		return err
@@ -84,14 +84,14 @@ func (src *Source) inspectQueues(root int) error {
 		}
 		src.tree.NeedsInjection(base.Owner{Pid: q.Pid, Comm: q.Comm, What: "its descriptor of the POSIX message queue " + q.What})
 		if mqueue.Notifies(q.link) {
-			src.tree.Suspects.Add(AwaitsNotice, q.Owner, base.Recurs(func() bool { return mqueue.Notifies(q.link) }))
+			src.tree.Suspects.Add(awaitsNotice, q.Owner, base.Recurs(func() bool { return mqueue.Notifies(q.link) }))
 		}
 	}
 	return err
 }
 
 // inspectHostQueues finds the queues that a tree in its host's IPC namespace uses, or may use.
-func (src *Source) inspectHostQueues(root int) error {
+func (src *ipcSource) inspectHostQueues(root int) error {
 	s := &src.objects
 	for _, q := range src.openQueues {
 		s.hostQueues = append(s.hostQueues, q.Owner)
@@ -111,15 +111,15 @@ func (src *Source) inspectHostQueues(root int) error {
 	return err
 }
 
-// InitName is the command name of the init process that drover gives a tree. That process inherits a SEM_UNDO list from
+// initName is the command name of the init process that drover gives a tree. That process inherits a SEM_UNDO list from
 // its launcher, but uses no semaphore.
-const InitName = "drover-init"
+const initName = "drover-init"
 
 // undoAttempts is how often the doctor searches for the holder of a semaphore, which may be free for a moment.
 const undoAttempts = 4
 
 // inspectSystemV examines the System V objects of the tree. The calling thread must be in the tree's IPC namespace.
-func (src *Source) inspectSystemV(root int) error {
+func (src *ipcSource) inspectSystemV(root int) error {
 	s := &src.objects
 	objects, err := sysv.Objects(sysv.Semaphores, sysv.Messages, sysv.Memory)
 	for _, o := range objects {
@@ -137,11 +137,11 @@ func (src *Source) inspectSystemV(root int) error {
 		u, failed = sysv.UndoOf(src.tree.Pids())
 	}
 	for _, p := range src.tree.Procs {
-		if slices.Contains(u.Users, p.Pid) && (p.Pid != root || p.Comm != InitName) {
+		if slices.Contains(u.Users, p.Pid) && (p.Pid != root || p.Comm != initName) {
 			s.undo = append(s.undo, p.Owns(""))
 		}
 		if p.Pid == u.Holder {
-			src.tree.Suspects.Add(HoldsUndo, p.Owns(u.Held.String()), base.Recurs(func() bool { return undoOf(root, src.tree.CurrentProcs()).Holder != 0 }))
+			src.tree.Suspects.Add(holdsUndo, p.Owns(u.Held.String()), base.Recurs(func() bool { return undoOf(root, src.tree.CurrentProcs()).Holder != 0 }))
 		}
 	}
 	return errors.Join(err, failed)
@@ -159,7 +159,7 @@ func undoOf(root int, procs []base.Process) (u sysv.Undo) {
 
 // CheckFrozen refuses a frozen tree that holds a semaphore with SEM_UNDO. A restore loses the undo value: the semaphore
 // would stay taken if the process died with it, and be taken again at exit if the process had released it.
-func (src *Source) CheckFrozen(f *base.Findings) {
+func (src *ipcSource) CheckFrozen(f *base.Findings) {
 	root := src.tree.Procs[0].Pid
 	if proc.Namespace(root, "ipc") == proc.Namespace(proc.ThisThread, "ipc") {
 		return
@@ -167,12 +167,12 @@ func (src *Source) CheckFrozen(f *base.Findings) {
 	u := undoOf(root, src.tree.Procs)
 	if i := slices.IndexFunc(src.tree.Procs, func(p base.Process) bool { return p.Pid == u.Holder }); i >= 0 {
 		_ = src.tree.Procs[i].Complete() // only for its pid in the message
-		f.Refuse(HoldsUndo.Check, HoldsUndo.Fix, "process %s %s%s", src.tree.Procs[i].Owns(""), HoldsUndo.Detail, u.Held)
+		f.Refuse(holdsUndo.Check, holdsUndo.Fix, "process %s %s%s", src.tree.Procs[i].Owns(""), holdsUndo.Detail, u.Held)
 	}
 }
 
 // CheckObjects reports what InspectObjects has found, and sets the option that saves the IPC state which CRIU omits.
-func (src *Source) CheckObjects(f *base.Findings, o *engine.Options) {
+func (src *ipcSource) CheckObjects(f *base.Findings, o *engine.Options) {
 	s := src.objects
 	o.IPCState = len(s.queues) > 0 || s.creators
 	if len(s.queues) > 0 {

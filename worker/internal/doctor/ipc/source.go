@@ -6,8 +6,8 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// Source collects the facts about a tree's shared memory, message queues and semaphores on its current host.
-type Source struct {
+// ipcSource collects the facts about a tree's shared memory, message queues and semaphores on its current host.
+type ipcSource struct {
 	tree       *base.Tree
 	shm        []base.Owner // mappings of System V segments
 	openQueues []openQueue
@@ -15,15 +15,15 @@ type Source struct {
 	objects    ipcState   // set by InspectObjects
 }
 
-// NewSource returns an empty Source for a tree.
-func NewSource(tree *base.Tree) *Source { return &Source{tree: tree} }
+// newIPCSource returns an empty ipcSource for a tree.
+func newIPCSource(tree *base.Tree) *ipcSource { return &ipcSource{tree: tree} }
 
 // NoteSegment records a mapping of a System V segment. path is its name in /proc/PID/maps.
-func (src *Source) NoteSegment(p *base.Process, path string) {
+func (src *ipcSource) NoteSegment(p *base.Process, path string) {
 	src.shm = append(src.shm, p.Owns(strings.TrimSuffix(path, base.DeletedMark)))
 }
 
 // NoteQueue records a descriptor of a POSIX message queue. link is the descriptor's path in /proc, and path its target.
-func (src *Source) NoteQueue(p *base.Process, link, path string) {
+func (src *ipcSource) NoteQueue(p *base.Process, link, path string) {
 	src.openQueues = append(src.openQueues, openQueue{p.Owns(strings.TrimSuffix(path, base.DeletedMark)), link})
 }

@@ -50,10 +50,10 @@ var needs = []need{
 
 // spared are capabilities that root's own trees can move without, and that a container may not grant. Lacking them
 // causes only a warning at start-up and, if it matters, a CRIU error (signature rlimit).
-var spared = CapabilitySet("SYS_RESOURCE")
+var spared = capabilitySet("SYS_RESOURCE")
 
-// CapabilitySet returns the bit set of the named capabilities.
-func CapabilitySet(names ...string) (set uint64) {
+// capabilitySet returns the bit set of the named capabilities.
+func capabilitySet(names ...string) (set uint64) {
 	for bit, name := range capabilityNames {
 		if slices.Contains(names, name) {
 			set |= 1 << bit
@@ -62,29 +62,29 @@ func CapabilitySet(names ...string) (set uint64) {
 	return set
 }
 
-// Lacking lists the required capabilities that this process cannot pass to CRIU, each with its reason: "CAP_SYS_TIME (a
+// lackingCapabilities lists the required capabilities that this process cannot pass to CRIU, each with its reason: "CAP_SYS_TIME (a
 // tree's …)".
-func Lacking() []string { return lacking(OwnCapabilities()) }
+func lackingCapabilities() []string { return lacking(ownCapabilities()) }
 
 func lacking(have uint64) (list []string) {
 	for _, n := range needs {
-		if CapabilitySet(n.name)&^have != 0 {
+		if capabilitySet(n.name)&^have != 0 {
 			list = append(list, fmt.Sprintf("CAP_%s (%s)", n.name, n.why))
 		}
 	}
 	return list
 }
 
-// CheckWorker refuses a worker that lacks a capability which CRIU needs. Otherwise that would show only during the
+// checkWorker refuses a worker that lacks a capability which CRIU needs. Otherwise that would show only during the
 // freeze, or as a hang of CRIU's restorer.
-func CheckWorker(f *base.Findings, have uint64) {
+func checkWorker(f *base.Findings, have uint64) {
 	if lacks := lacking(have | spared); len(lacks) > 0 {
-		f.Refuse("worker", fixUnit(f.Host, CapabilitySet(NeededCapabilities()...)&^have), "the worker here lacks %s", strings.Join(lacks, ", "))
+		f.Refuse("worker", fixUnit(f.Host, capabilitySet(neededCapabilities()...)&^have), "the worker here lacks %s", strings.Join(lacks, ", "))
 	}
 }
 
-// NeededCapabilities returns the names, without "CAP_", of the capabilities that a worker requires.
-func NeededCapabilities() (names []string) {
+// neededCapabilities returns the names, without "CAP_", of the capabilities that a worker requires.
+func neededCapabilities() (names []string) {
 	for _, n := range needs {
 		names = append(names, n.name)
 	}
@@ -112,8 +112,8 @@ func capabilities(set uint64) (names []string) {
 	return names
 }
 
-// OwnCapabilities returns this process's bounding set.
-func OwnCapabilities() uint64 {
+// ownCapabilities returns this process's bounding set.
+func ownCapabilities() uint64 {
 	status, err := proc.ReadStatus(proc.Self)
 	if err != nil {
 		return ^uint64(0) // unknown: let the restore find out
@@ -123,7 +123,7 @@ func OwnCapabilities() uint64 {
 
 // CheckCapabilities refuses a tree with capabilities that this worker lacks. CRIU would fail on those that a process
 // holds, and silently drop those that it could gain through a set-uid program.
-func (dst *Target) CheckCapabilities(f *base.Findings, inv workerapi.Inventory) {
+func (dst *machineTarget) CheckCapabilities(f *base.Findings, inv workerapi.Inventory) {
 	for _, proc := range inv.Processes {
 		holds, gains := proc.Caps&^dst.Caps, proc.Bounds&^dst.Caps
 		verb, lacks := "holds", holds

@@ -10,8 +10,8 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// ReadCPU reads the model and features of this host's first CPU. All of a host's CPUs have the same.
-func ReadCPU() workerapi.CPU {
+// readCPU reads the model and features of this host's first CPU. All of a host's CPUs have the same.
+func readCPU() workerapi.CPU {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {
 		return workerapi.CPU{}
@@ -77,7 +77,7 @@ func missing(source, target workerapi.CPU) (matter, not []string) {
 }
 
 // CheckCPU refuses a target whose CPU lacks a feature that the tree may be using.
-func (dst *Target) CheckCPU(f *base.Findings, inv workerapi.Inventory) {
+func (dst *machineTarget) CheckCPU(f *base.Findings, inv workerapi.Inventory) {
 	matter, not := missing(inv.CPU, dst.CPU)
 	switch {
 	case len(matter) > 0:

@@ -26,7 +26,7 @@ func TestTheLeastIsTheSameEverywhere(t *testing.T) {
 			given = append(given, strings.Fields(set)...)
 		}
 	}
-	asked := capabilities(CapabilitySet(NeededCapabilities()...))
+	asked := capabilities(capabilitySet(neededCapabilities()...))
 	slices.Sort(given)
 	slices.Sort(asked)
 	if !slices.Equal(given, asked) {

@@ -13,9 +13,9 @@ const (
 	manyNames = 5000
 )
 
-// CheckPause names the source's tracker, and what its kernel lacks as far as that lengthens this tree's pause. bytes and
+// checkPause names the source's tracker, and what its kernel lacks as far as that lengthens this tree's pause. bytes and
 // names measure the tree's volumes.
-func CheckPause(f *base.Findings, source workerapi.HostFacts, bytes int64, names int) {
+func checkPause(f *base.Findings, source workerapi.HostFacts, bytes int64, names int) {
 	if source.Tracker == "" {
 		return
 	}

@@ -8,21 +8,21 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// Target describes the host to which a tree may move.
-type Target struct {
+// machineTarget describes the host to which a tree may move.
+type machineTarget struct {
 	Facts     workerapi.HostFacts
 	Workloads []workload.Status // the workloads that the host already has
 	CPU       workerapi.CPU
 	Caps      uint64 // the worker's bounding set: the capabilities that it can pass on
 }
 
-// InspectTarget describes this host.
-func InspectTarget(facts workerapi.HostFacts, workloads []workload.Status) Target {
-	return Target{Facts: facts, Workloads: workloads, CPU: ReadCPU(), Caps: OwnCapabilities()}
+// inspectMachineTarget describes this host.
+func inspectMachineTarget(facts workerapi.HostFacts, workloads []workload.Status) machineTarget {
+	return machineTarget{Facts: facts, Workloads: workloads, CPU: readCPU(), Caps: ownCapabilities()}
 }
 
 // stateOf returns the state of this host's workload of that name.
-func (dst *Target) stateOf(name string) (workload.State, bool) {
+func (dst *machineTarget) stateOf(name string) (workload.State, bool) {
 	i := slices.IndexFunc(dst.Workloads, func(w workload.Status) bool { return w.Name == name })
 	if i < 0 {
 		return "", false
@@ -31,13 +31,13 @@ func (dst *Target) stateOf(name string) (workload.State, bool) {
 }
 
 // HasFencedCopy reports whether a copy of the workload was left here. CheckName refuses such a target.
-func (dst *Target) HasFencedCopy(name string) bool {
+func (dst *machineTarget) HasFencedCopy(name string) bool {
 	state, _ := dst.stateOf(name)
 	return state == workload.Fenced
 }
 
 // CheckName refuses a target that is the source itself, or has a living workload of the same name.
-func (dst *Target) CheckName(f *base.Findings, inv workerapi.Inventory) {
+func (dst *machineTarget) CheckName(f *base.Findings, inv workerapi.Inventory) {
 	state, known := dst.stateOf(inv.Workload)
 	switch {
 	case inv.Host == dst.Facts.Name:

@@ -27,7 +27,7 @@ var neededSince = []struct {
 }
 
 // CheckVersions checks that the target's CRIU and kernel are recent enough for the tree.
-func (dst *Target) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
+func (dst *machineTarget) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
 	source, target := inv.Engine, dst.Facts.Engine
 	checkCRIU(f, inv.Host, source, target)
 	if !OlderKernel(target.Kernel, source.Kernel) {
@@ -47,10 +47,10 @@ func (dst *Target) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
 // OlderKernel reports whether version a is older than b, by the first two numbers of a version like
 // "6.12.41+deb13-amd64".
 func OlderKernel(a, b string) bool {
-	return slices.Compare(release(a), release(b)) < 0
+	return slices.Compare(parseRelease(a), parseRelease(b)) < 0
 }
 
-func release(version string) []int {
+func parseRelease(version string) []int {
 	var major, minor int
 	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
 	return []int{major, minor}

@@ -14,14 +14,14 @@ import (
 	"drover/worker/internal/doctor/machine"
 )
 
-// MostWalked is how many bytes of resident memory FindKernelFeatures scans. The kernel takes about 20 ms per GiB,
+// mostWalked is how many bytes of resident memory findKernelFeatures scans. The kernel takes about 20 ms per GiB,
 // during which the process cannot map anything.
-const MostWalked = 4 << 30
+const mostWalked = 4 << 30
 
-// FindKernelFeatures finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest
+// findKernelFeatures finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest
 // processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
 // scan is assumed to use all.
-func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
+func findKernelFeatures(ctx context.Context, tree *base.Tree) error {
 	if DeniesWriteExec(tree) && !slices.Contains(tree.Inv.Needs, workerapi.WriteExecDenied) {
 		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.WriteExecDenied)
 	}
@@ -34,7 +34,7 @@ func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
 		if machine.OlderKernel(tree.Inv.Engine.Kernel, kind.since) {
 			continue
 		}
-		left := int64(MostWalked)
+		left := int64(mostWalked)
 		for _, p := range procs {
 			if err := ctx.Err(); err != nil {
 				return err
@@ -71,8 +71,8 @@ func DeniesWriteExec(tree *base.Tree) bool {
 	return denies || err != nil && tree.Inv.DeniesWriteExec
 }
 
-// NoteSeals records a file that is a memfd with MFD_NOEXEC_SEAL. Other memfds are executable, unless their mode was changed.
-func NoteSeals(tree *base.Tree, path string, mode uint32) {
+// noteSeals records a file that is a memfd with MFD_NOEXEC_SEAL. Other memfds are executable, unless their mode was changed.
+func noteSeals(tree *base.Tree, path string, mode uint32) {
 	if strings.HasPrefix(path, "/memfd:") && mode&0o777 == 0o666 && !slices.Contains(tree.Inv.Needs, workerapi.ExecSealed) {
 		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.ExecSealed)
 	}

@@ -25,9 +25,9 @@ type reservation struct {
 	filters int
 }
 
-// CheckReservations refuses a tree whose virtual address space is so large that CRIU would run out of memory in the
+// checkReservations refuses a tree whose virtual address space is so large that CRIU would run out of memory in the
 // dump, and warns of one that lengthens the pause.
-func CheckReservations(tree *base.Tree) {
+func checkReservations(tree *base.Tree) {
 	spared := criu.SparesFiltered()
 	if spared && pagemap.HasScan() {
 		return
@@ -67,7 +67,7 @@ func checkWalkedReservations(f *base.Findings, all []reservation, granted int64)
 			largest = r
 		}
 	}
-	switch need := largest.bytes / int64(os.Getpagesize()) * pagemap.EntrySize; {
+	switch need := largest.bytes / int64(os.Getpagesize()) * pagemap.PagemapEntrySize; {
 	case need > granted:
 		f.Refuse("memory", fix, "process %s reserves %d GiB: before Linux 6.7 CRIU would need %d GiB to dump it", largest.Owner, largest.bytes>>30, need>>30)
 		f.OnlyLive()

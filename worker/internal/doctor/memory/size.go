@@ -8,18 +8,18 @@ import (
 	"drover/worker/internal/tree/memory"
 )
 
-// Measure records in the inventory how much memory a tree uses. That includes its own tmpfs mounts.
-func Measure(tree *base.Tree) {
-	m := memory.Of(tree.Pids())
+// measureMemory records in the inventory how much memory a tree uses. That includes its own tmpfs mounts.
+func measureMemory(tree *base.Tree) {
+	m := memory.MemoryOf(tree.Pids())
 	tree.Inv.RSS, tree.Inv.Distinct = m.Apart, m.Distinct
 	if tree.HasOwnMounts() {
-		tree.Inv.RSS += tmpfs.Used(tree.Procs[0].Pid)
+		tree.Inv.RSS += tmpfs.TmpfsUsed(tree.Procs[0].Pid)
 	}
 }
 
-// CheckFree checks that a target has enough memory for the tree and for the store, the buffer in which the tree's pages
+// checkFree checks that a target has enough memory for the tree and for the store, the buffer in which the tree's pages
 // arrive.
-func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
+func checkFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
 	need := workload.MemoryNeed(inv.Memory())
 	_, disk, ok := facts.Room().Split(inv.Memory())
 	lean := !ok && facts.Lean && inv.Engine.LazyPages
@@ -43,8 +43,8 @@ func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFa
 	}
 }
 
-// CheckFreeForStart refuses, for a cold move, a target that has less memory free than the workload uses now.
-func CheckFreeForStart(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
+// checkFreeForStart refuses, for a cold move, a target that has less memory free than the workload uses now.
+func checkFreeForStart(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
 	if used := inv.Memory().Distinct; used > facts.MemoryFree {
 		f.Undecided("memory", "memory:"+facts.Name, "free some, or choose another target", "%d MiB free, and it uses %d MiB on %s", facts.MemoryFree/base.Mebibyte, used/base.Mebibyte, inv.Host)
 	}

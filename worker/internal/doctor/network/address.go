@@ -14,8 +14,8 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Target holds the facts about a target host's network that matter for one tree.
-type Target struct {
+// networkTarget holds the facts about a target host's network that matter for one tree.
+type networkTarget struct {
 	Ports   []workerapi.Listener // the ports in use here; not read if the tree needs none of the host's
 	Addrs   map[netip.Addr]bool  // this host's own addresses
 	Link    string               // the interface on which the workload's address would live
@@ -24,9 +24,9 @@ type Target struct {
 	Unheard bool                 // the source has the address, but its answer does not arrive here
 }
 
-// InspectTarget reads this host's ports and addresses, and asks its network who has the workload's address.
-func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error) {
-	dst := Target{Addrs: map[netip.Addr]bool{}}
+// inspectNetworkTarget reads this host's ports and addresses, and asks its network who has the workload's address.
+func inspectNetworkTarget(ctx context.Context, inv workerapi.Inventory) (networkTarget, error) {
+	dst := networkTarget{Addrs: map[netip.Addr]bool{}}
 	if !inv.OwnNetNS || inv.Spec.IsContainer() {
 		dst.Ports = Listening(0)
 	}
@@ -34,9 +34,9 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error)
 	return dst, err
 }
 
-// RecordMAC records which MAC address answers for the workload's IP address on the source, so that the target can tell
+// recordMAC records which MAC address answers for the workload's IP address on the source, so that the target can tell
 // the source's answer from that of a third machine.
-func RecordMAC(tree *base.Tree) {
+func recordMAC(tree *base.Tree) {
 	ns := ""
 	if tree.Inv.OwnNetNS && !tree.Spec.IsContainer() { // a container's address is in the host's network
 		ns = proc.Path(tree.Procs[0].Pid, "ns/net")
@@ -48,7 +48,7 @@ func RecordMAC(tree *base.Tree) {
 
 // inspectAddress finds the interface for the workload's address, and asks by ARP or neighbour discovery who has the
 // address.
-func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) error {
+func (dst *networkTarget) inspectAddress(ctx context.Context, inv workerapi.Inventory) error {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return errs.New(errs.Failed, "list this host's addresses: %w", err)
@@ -96,7 +96,7 @@ func parseMAC(s string) net.HardwareAddr {
 }
 
 // Check checks that the workload's address can live on this host, and that its ports are free.
-func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
+func (dst *networkTarget) Check(f *base.Findings, inv workerapi.Inventory) {
 	address, has := base.PrefixOf(inv.Spec)
 	switch {
 	case !has, inv.Spec.Network != "": // the doctor tests a cluster network's tunnel instead
@@ -118,7 +118,7 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	}
 	clear := true
 	for _, l := range inv.Listeners {
-		if i := slices.IndexFunc(dst.Ports, func(have workerapi.Listener) bool { return Clash(l, have) || mayClash(l, have) }); i >= 0 {
+		if i := slices.IndexFunc(dst.Ports, func(have workerapi.Listener) bool { return PortsClash(l, have) || mayClash(l, have) }); i >= 0 {
 			clear = false
 			f.Refuse("ports", "end what listens there, or give the service an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, dst.Ports[i].Address)
 		}

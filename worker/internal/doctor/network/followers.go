@@ -11,9 +11,9 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// FindFollowers marks the listeners of a program that listens on whatever addresses its host has. mentions reports whether
+// findFollowers marks the listeners of a program that listens on whatever addresses its host has. mentions reports whether
 // the program's settings have a word.
-func FindFollowers(tree *base.Tree, mentions func(word string) bool) error {
+func findFollowers(tree *base.Tree, mentions func(word string) bool) error {
 	listeners := tree.Inv.Listeners
 	own, _ := base.PrefixOf(tree.Spec)
 	needsHost := func(l workerapi.Listener) bool {

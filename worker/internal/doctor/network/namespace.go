@@ -18,9 +18,9 @@ const networkCheck = "network"
 // namespace is tried only on the source.
 const mostOutline = 1 << 20
 
-// Inspect checks, on the source, the tree's multicast groups and what it has configured in its own network namespace.
+// inspectNetwork checks, on the source, the tree's multicast groups and what it has configured in its own network namespace.
 // tuns lists the processes that have a tun device open.
-func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
+func inspectNetwork(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 	f := &tree.Findings
 	pids := tree.Pids()
 	if len(tuns) > 0 && !tree.Inv.OwnNetNS {
@@ -71,8 +71,8 @@ func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own ne
 	return err
 }
 
-// CheckNamespace tries whether this host's kernel takes what the tree has set in its network namespace.
-func CheckNamespace(f *base.Findings, inv workerapi.Inventory) {
+// checkNamespace tries whether this host's kernel takes what the tree has set in its network namespace.
+func checkNamespace(f *base.Findings, inv workerapi.Inventory) {
 	if len(inv.Network) == 0 {
 		return
 	}

@@ -25,7 +25,7 @@ func TestPortsClash(t *testing.T) {
 		{on("tcp", "0.0.0.0", 80), on("udp", "0.0.0.0", 80), false},
 		{on("tcp", "0.0.0.0", 80), on("tcp", "0.0.0.0", 81), false},
 	} {
-		if Clash(c.a, c.b) != c.want || Clash(c.b, c.a) != c.want {
+		if PortsClash(c.a, c.b) != c.want || PortsClash(c.b, c.a) != c.want {
 			t.Errorf("%v and %v: want %v both ways", c.a, c.b, c.want)
 		}
 	}
@@ -40,10 +40,10 @@ func TestPortsAreReadFromProc(t *testing.T) {
 torn
 `
 	want := []workerapi.Listener{{Proto: "tcp", Address: "127.0.0.1", Port: 6379}}
-	if got := parsePorts("tcp", tcp); !slices.Equal(got, want) {
+	if got := ParsePorts("tcp", tcp); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := parsePorts("udp6", udp6); len(got) != 1 || got[0].Port != 53 {
+	if got := ParsePorts("udp6", udp6); len(got) != 1 || got[0].Port != 53 {
 		t.Errorf("got %v", got)
 	}
 }

@@ -23,14 +23,14 @@ func Listening(pid int) []workerapi.Listener {
 func listeningPorts(dir string) (all []workerapi.Listener) {
 	for _, proto := range []string{"tcp", "tcp6", "udp", "udp6"} {
 		if b, err := os.ReadFile(filepath.Join(dir, proto)); err == nil {
-			all = append(all, parsePorts(proto, string(b))...)
+			all = append(all, ParsePorts(proto, string(b))...)
 		}
 	}
 	return all
 }
 
-// parsePorts reads /proc/net/tcp and its like: sockets that listen, and for UDP all that are bound.
-func parsePorts(proto, text string) (all []workerapi.Listener) {
+// ParsePorts reads /proc/net/tcp and its like: sockets that listen, and for UDP all that are bound.
+func ParsePorts(proto, text string) (all []workerapi.Listener) {
 	for s := range socktab.ParseInet(strings.NewReader(text)) {
 		if s.State == socktab.Listening || s.State == socktab.Unconnected && strings.HasPrefix(proto, "udp") {
 			all = append(all, workerapi.Listener{Proto: proto, Address: s.Local.Addr().String(), Port: int(s.Local.Port())})
@@ -39,9 +39,9 @@ func parsePorts(proto, text string) (all []workerapi.Listener) {
 	return all
 }
 
-// Clash reports whether two listeners conflict: the same transport and port, and the same or a wildcard address. An
+// PortsClash reports whether two listeners conflict: the same transport and port, and the same or a wildcard address. An
 // IPv6 wildcard is assumed to cover IPv4, because IPV6_V6ONLY is not visible.
-func Clash(a, b workerapi.Listener) bool {
+func PortsClash(a, b workerapi.Listener) bool {
 	transport := func(p string) string {
 		if strings.HasPrefix(p, "udp") {
 			return "udp"

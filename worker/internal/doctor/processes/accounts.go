@@ -25,11 +25,11 @@ type account struct {
 	id   int
 }
 
-// accounts holds the lines of /etc/passwd or /etc/group. If several match, the first counts.
-type accounts []account
+// accountLines holds the lines of /etc/passwd or /etc/group. If several match, the first counts.
+type accountLines []account
 
 // hostAccounts are the users and groups in a host's own files. Those of a directory service are the same on all hosts.
-type hostAccounts struct{ users, groups accounts }
+type hostAccounts struct{ users, groups accountLines }
 
 func readAccounts() hostAccounts {
 	users, _ := os.ReadFile("/etc/passwd") // a host without the files has no names
@@ -37,7 +37,7 @@ func readAccounts() hostAccounts {
 	return hostAccounts{parseAccounts(string(users)), parseAccounts(string(groups))}
 }
 
-func parseAccounts(text string) (all accounts) {
+func parseAccounts(text string) (all accountLines) {
 	for line := range strings.Lines(text) {
 		if f := strings.Split(line, ":"); len(f) > 2 && !strings.HasPrefix(line, "#") {
 			if id, err := strconv.Atoi(f[2]); err == nil {
@@ -49,7 +49,7 @@ func parseAccounts(text string) (all accounts) {
 }
 
 // ExpectAccounts has the checks go by the accounts that this host will have when those of the source have come along.
-func (dst *Target) ExpectAccounts(users, groups []hostaccounts.Number) {
+func (dst *processesTarget) ExpectAccounts(users, groups []hostaccounts.Number) {
 	dst.accounts = hostAccounts{}
 	for _, u := range users {
 		dst.accounts.users = append(dst.accounts.users, account{u.Name, u.ID})
@@ -60,7 +60,7 @@ func (dst *Target) ExpectAccounts(users, groups []hostaccounts.Number) {
 }
 
 // names returns the names of those ids that have one.
-func (all accounts) names(ids map[string]bool) map[int]string {
+func (all accountLines) names(ids map[string]bool) map[int]string {
 	names := map[int]string{}
 	for _, a := range slices.Backward(all) {
 		if ids[strconv.Itoa(a.id)] {
@@ -70,9 +70,9 @@ func (all accounts) names(ids map[string]bool) map[int]string {
 	return names
 }
 
-// RecordAccounts records the names of the tree's users and groups. It skips a tree with its own root, which has its own
+// recordAccounts records the names of the tree's users and groups. It skips a tree with its own root, which has its own
 // names.
-func RecordAccounts(tree *base.Tree) {
+func recordAccounts(tree *base.Tree) {
 	if tree.Spec.Rootfs != "" {
 		return
 	}
@@ -92,7 +92,7 @@ func RecordAccounts(tree *base.Tree) {
 // CheckAccounts compares the tree's users and groups by name with this host's. Processes and files keep their numbers. So
 // it refuses a number that is another account's here, who would get the service's files. It also refuses an account that
 // the next start would look up by its name, and not find or find with a number that does not own the files.
-func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasUnit bool) {
+func (dst *processesTarget) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasUnit bool) {
 	byName := hasUnit || strings.Trim(inv.Spec.User, "0123456789:") != ""
 	users, groups := dst.accounts.users, dst.accounts.groups
 	for _, d := range slices.Concat(users.differences("user", inv.Host, inv.Accounts.Users), groups.differences("group", inv.Host, inv.Accounts.Groups)) {
@@ -117,7 +117,7 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 
 // checkOtherOwners refuses the further numbers that are another account's here: those of the volumes' files, and those of
 // processes whose user has no name on the source. byName also refuses an owner who has another number here.
-func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory, byName bool) {
+func (dst *processesTarget) checkOtherOwners(f *base.Findings, inv workerapi.Inventory, byName bool) {
 	if inv.Spec.Traits().OwnRoot {
 		return
 	}
@@ -152,7 +152,7 @@ func (dst *Target) checkOtherOwners(f *base.Findings, inv workerapi.Inventory, b
 func isCommon(id int) bool { return id == 0 || id == access.Nobody }
 
 // MissingUsers returns the names of the tree's users that this host does not have.
-func (dst *Target) MissingUsers(inv workerapi.Inventory) []string {
+func (dst *processesTarget) MissingUsers(inv workerapi.Inventory) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Values(inv.Accounts.Users)), func(name string) bool {
 		return slices.ContainsFunc(dst.accounts.users, func(a account) bool { return a.name == name })
 	})
@@ -166,7 +166,7 @@ type difference struct {
 }
 
 // differences compares the names that a source has with these accounts. kind is "user" or "group".
-func (all accounts) differences(kind, source string, names map[int]string) (found []difference) {
+func (all accountLines) differences(kind, source string, names map[int]string) (found []difference) {
 	for _, id := range slices.Sorted(maps.Keys(names)) {
 		name := names[id]
 		named := slices.IndexFunc(all, func(a account) bool { return a.name == name })
@@ -191,7 +191,7 @@ func (all accounts) differences(kind, source string, names map[int]string) (foun
 	return found
 }
 
-func (dst *Target) inspectUsers(inv workerapi.Inventory) {
+func (dst *processesTarget) inspectUsers(inv workerapi.Inventory) {
 	b, err := os.ReadFile(filepath.Join(cmp.Or(inv.Spec.Rootfs, "/"), "etc/passwd"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return
@@ -202,7 +202,7 @@ func (dst *Target) inspectUsers(inv workerapi.Inventory) {
 }
 
 // CheckUsers notes the tree's uids that have no name on either host. They do not prevent a move.
-func (dst *Target) CheckUsers(f *base.Findings, inv workerapi.Inventory) {
+func (dst *processesTarget) CheckUsers(f *base.Findings, inv workerapi.Inventory) {
 	var unknown []string
 	for _, proc := range inv.Processes {
 		if uid := strconv.Itoa(proc.UID); !dst.Users[proc.UID] && inv.Accounts.Users[proc.UID] == "" && !slices.Contains(unknown, uid) {

@@ -48,7 +48,7 @@ func TestEverySettingThatIsLostIsAFinding(t *testing.T) {
 		var f base.Findings
 		inv := workerapi.Inventory{Settings: checkSourceSettings(&f, &s)}
 		inv.Spec.Limits.CPUWeight = 9
-		p := Target{resources: resources{[]string{"memory", "cpuset"}, "0-3", "0", "6.1.0-40"}}
+		p := processesTarget{resources: targetResources{[]string{"memory", "cpuset"}, "0-3", "0", "6.1.0-40"}}
 		p.CheckSettings(&f, inv, false, 0)
 		expectOne(t, f, want)
 	}
@@ -66,7 +66,7 @@ func TestAUserWithAnotherNumberIsAFinding(t *testing.T) {
 	} {
 		inv := workerapi.Inventory{Host: "alpha", Accounts: workerapi.Accounts{Users: map[int]string{112: "postgres"}}}
 		inv.Spec.Volumes = []workload.Volume{{Host: "/srv/db", Inside: "/srv/db"}}
-		p := Target{accounts: hostAccounts{users: parseAccounts(c.passwd)}}
+		p := processesTarget{accounts: hostAccounts{users: parseAccounts(c.passwd)}}
 		var f base.Findings
 		p.CheckAccounts(&f, inv, c.unit != "")
 		expectOne(t, f, c.want)
@@ -74,7 +74,7 @@ func TestAUserWithAnotherNumberIsAFinding(t *testing.T) {
 }
 
 func TestNoNumberOfAServiceMayBeAnothersOnItsTarget(t *testing.T) {
-	p := Target{accounts: hostAccounts{users: parseAccounts("ann:x:1500:1\nnobody:x:65534:1"), groups: parseAccounts("staff:x:50:\nnobody:x:65534:")}}
+	p := processesTarget{accounts: hostAccounts{users: parseAccounts("ann:x:1500:1\nnobody:x:65534:1"), groups: parseAccounts("staff:x:50:\nnobody:x:65534:")}}
 	type names = map[int]string
 	for want, inv := range map[string]workerapi.Inventory{
 		"NO-GO: group pay is 50":               {Accounts: workerapi.Accounts{Groups: names{50: "pay"}}},

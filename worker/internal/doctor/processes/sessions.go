@@ -6,25 +6,25 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// LostSession is the blocker of a process that a restore could not put back into its session.
-var LostSession = &base.Blocker{
+// lostSession is the blocker of a process that a restore could not put back into its session.
+var lostSession = &base.Blocker{
 	Check:  "session",
 	Detail: "is in a session that CRIU cannot rebuild, because none of its ancestors leads it",
 	Fix:    "start it with setsid, or end it",
 }
 
-// SuspectSessions adds a suspect if a restore could not put some process back into its session.
-func SuspectSessions(tree *base.Tree) {
-	if p, found := InLostSession(tree); found {
-		tree.Suspects.Add(LostSession, p.Owns(""), func() bool {
+// suspectSessions adds a suspect if a restore could not put some process back into its session.
+func suspectSessions(tree *base.Tree) {
+	if p, found := inLostSession(tree); found {
+		tree.Suspects.Add(lostSession, p.Owns(""), func() bool {
 			now, _ := base.TreeOf(tree.Procs[0].Pid) // a tree that is gone has no sessions
 			return misplaced(now) != 0
 		})
 	}
 }
 
-// InLostSession returns a process that a restore could not put back into its session, if there is one.
-func InLostSession(tree *base.Tree) (*base.Process, bool) {
+// inLostSession returns a process that a restore could not put back into its session, if there is one.
+func inLostSession(tree *base.Tree) (*base.Process, bool) {
 	pid := misplaced(tree.Procs)
 	if i := slices.IndexFunc(tree.Procs, func(p base.Process) bool { return p.Pid == pid }); i >= 0 {
 		return &tree.Procs[i], true

@@ -18,9 +18,9 @@ import (
 
 const settingsCheck = "settings"
 
-// InspectSettings records the limits of the tree's cgroup, and its threads' CPU affinity, priorities and OOM scores. It
+// inspectSettings records the limits of the tree's cgroup, and its threads' CPU affinity, priorities and OOM scores. It
 // reports those that no move keeps.
-func InspectSettings(tree *base.Tree, w workload.Status) error {
+func inspectSettings(tree *base.Tree, w workload.Status) error {
 	if w.Cgroup == "" {
 		return nil
 	}
@@ -68,8 +68,8 @@ func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Setti
 	return asked
 }
 
-// resources lists a target's cgroup controllers, CPUs and NUMA nodes.
-type resources struct {
+// targetResources lists a target's cgroup controllers, CPUs and NUMA nodes.
+type targetResources struct {
 	controllers       []string
 	processors, nodes settings.List
 	kernel            string
@@ -78,10 +78,10 @@ type resources struct {
 // limitsSince has the first Linux of the limits that Linux 5.14 lacks.
 var limitsSince = map[string]string{"cpu.idle": "5.15", "memory.zswap.max": "5.19", "memory.zswap.writeback": "6.8"}
 
-func readResources() resources {
+func readResources() targetResources {
 	mount, _ := cgroup.Mount() // a worker does not start without one
 	root := cgroup.Group(mount)
-	return resources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root), kernelRelease()}
+	return targetResources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root), kernelRelease()}
 }
 
 func kernelRelease() string {
@@ -92,7 +92,7 @@ func kernelRelease() string {
 
 // CheckSettings reports which of the tree's limits and thread settings survive on this host. hasUnit is true if systemd
 // takes the tree over here, and caps is the worker's bounding set.
-func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasUnit bool, caps uint64) {
+func (dst *processesTarget) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasUnit bool, caps uint64) {
 	s := inv.Settings
 	if hasUnit {
 		checkUnitLimits(f, inv)
@@ -124,7 +124,7 @@ func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasU
 
 // checkLimits says which limits a cgroup of drover's can have here. The operator may accept to lose one, unless
 // --limit has asked for it.
-func checkLimits(f *base.Findings, inv workerapi.Inventory, r resources) {
+func checkLimits(f *base.Findings, inv workerapi.Inventory, r targetResources) {
 	asked, kept := settings.Asked(inv.Spec.Limits), settings.Limits{}
 	for _, file := range slices.Sorted(maps.Keys(inv.Settings.Limits)) {
 		value, controller := inv.Settings.Limits[file], settings.Controller(file)

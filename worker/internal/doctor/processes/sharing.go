@@ -8,9 +8,9 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// SharedParts lists what CRIU lets only threads share, each with its blocker. Separate processes may share their
+// sharedParts lists what CRIU lets only threads share, each with its blocker. Separate processes may share their
 // descriptor table, but none of these.
-var SharedParts = []struct {
+var sharedParts = []struct {
 	part proc.Part
 	*base.Blocker
 }{
@@ -26,22 +26,22 @@ var SharedParts = []struct {
 	}},
 }
 
-// SuspectSharing adds a suspect if two processes share one of SharedParts.
-func SuspectSharing(tree *base.Tree) {
-	for _, s := range SharedParts {
-		a, b, found := Sharing(tree.Procs, s.part)
-		if !found || tree.Suspects.Count(InVfork) > 0 { // that is the better reason
+// suspectSharing adds a suspect if two processes share one of sharedParts.
+func suspectSharing(tree *base.Tree) {
+	for _, s := range sharedParts {
+		a, b, found := processSharing(tree.Procs, s.part)
+		if !found || tree.Suspects.Count(inVfork) > 0 { // that is the better reason
 			continue
 		}
 		tree.Suspects.Add(s.Blocker, b.Owns(strconv.Itoa(a.InnerPid)), base.Recurs(func() bool {
-			_, _, found := Sharing(tree.CurrentProcs(), s.part)
+			_, _, found := processSharing(tree.CurrentProcs(), s.part)
 			return found
 		}))
 	}
 }
 
-// Sharing returns two processes that have a part in common, the ancestor first.
-func Sharing(procs []base.Process, part proc.Part) (a, b base.Process, found bool) {
+// processSharing returns two processes that have a part in common, the ancestor first.
+func processSharing(procs []base.Process, part proc.Part) (a, b base.Process, found bool) {
 	procs = slices.DeleteFunc(slices.Clone(procs), func(p base.Process) bool { return p.State == "Z" || p.Kernel }) // they have no parts
 	slices.SortStableFunc(procs, func(a, b base.Process) int { order, _ := proc.Compare(a.Pid, b.Pid, part); return order })
 	for i := 1; i < len(procs); i++ {

@@ -10,8 +10,8 @@ import (
 	"drover/worker/internal/tree/pidns"
 )
 
-// Source collects the facts about a tree's processes on the host where they run.
-type Source struct {
+// processesSource collects the facts about a tree's processes on the host where they run.
+type processesSource struct {
 	Orphans      []base.Owner // processes in the tree's cgroup that do not descend from its root
 	ShadowStacks []base.Owner // processes that use an x86 shadow stack
 	SharedCode   []base.Owner // recorded by NoteSharedCode
@@ -22,12 +22,12 @@ type Source struct {
 	foreignLead bool         // some process's session leader is outside the tree
 }
 
-// NewSource returns an empty Source for a tree.
-func NewSource(tree *base.Tree) *Source { return &Source{tree: tree} }
+// newProcessesSource returns an empty processesSource for a tree.
+func newProcessesSource(tree *base.Tree) *processesSource { return &processesSource{tree: tree} }
 
 // Note adds a process to the inventory. walk is true if the caller should go on to its descriptors and mappings: it is
 // false for a zombie, a kernel thread, and a process for which the inventory has no space.
-func (src *Source) Note(p *base.Process) (walk bool, err error) {
+func (src *processesSource) Note(p *base.Process) (walk bool, err error) {
 	if p.Kernel {
 		src.tree.HasKernelThread = true
 		return false, nil
@@ -54,13 +54,13 @@ func (src *Source) Note(p *base.Process) (walk bool, err error) {
 	case !src.tree.Members[p.Session]:
 		src.foreignLead = true
 	}
-	SuspectProcess(src.tree, p)
+	suspectProcess(src.tree, p)
 	return p.State != "Z", nil
 }
 
 // NoteSharedCode records a process whose first executable mapping is shared and read-only, unless drover can work
 // around that on this architecture. CRIU writes its own code into that mapping to take control of the process.
-func (src *Source) NoteSharedCode(p *base.Process) {
+func (src *processesSource) NoteSharedCode(p *base.Process) {
 	if _, needed := inject.NeedsFoothold(p.Pid); needed && !inject.Supported {
 		src.SharedCode = append(src.SharedCode, p.Owns(""))
 	}
@@ -68,11 +68,11 @@ func (src *Source) NoteSharedCode(p *base.Process) {
 
 // ReadNamespaces records which of the root's namespaces differ from the worker's, and which processes are in other
 // namespaces than the root.
-func (src *Source) ReadNamespaces(root int) {
+func (src *processesSource) ReadNamespaces(root int) {
 	// Not proc.Self: that is the first thread, which somebody may have left in another namespace.
 	own := func(kind string) bool { return proc.Namespace(root, kind) != proc.Namespace(proc.ThisThread, kind) }
 	src.tree.Inv.OwnPidNS, src.tree.Inv.OwnNetNS, src.tree.Inv.OwnIPCNS, src.tree.Inv.OwnMountNS = own("pid"), own("net"), own("ipc"), own("mnt")
-	if src.tree.InGivenPidNS = pidns.Has(root); src.tree.InGivenPidNS { // it does not move with the tree
+	if src.tree.InGivenPidNS = pidns.HasNamespace(root); src.tree.InGivenPidNS { // it does not move with the tree
 		src.tree.Inv.OwnPidNS = false
 	}
 	for _, p := range src.tree.Procs[1:] {
@@ -86,7 +86,7 @@ func (src *Source) ReadNamespaces(root int) {
 
 // FindOrphans finds processes in the tree's cgroup that do not descend from its root. A move would leave them behind
 // and kill them.
-func (src *Source) FindOrphans(t engine.Tree) {
+func (src *processesSource) FindOrphans(t engine.Tree) {
 	if t.Cgroup == "" {
 		return
 	}
@@ -107,7 +107,7 @@ func (src *Source) FindOrphans(t engine.Tree) {
 
 // ListFrozen lists the tree from its cgroup. It searches all of /proc only to confirm a suspicion, because the
 // cgroup omits zombies.
-func (src *Source) ListFrozen(t engine.Tree) error {
+func (src *processesSource) ListFrozen(t engine.Tree) error {
 	pids, err := cgroup.Group(t.Cgroup).Pids()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (src *Source) ListFrozen(t engine.Tree) error {
 }
 
 // Check refuses a tree whose processes CRIU cannot dump as a whole.
-func (src *Source) Check(f *base.Findings) {
+func (src *processesSource) Check(f *base.Findings) {
 	if src.tree.HasKernelThread {
 		f.Refuse("processes", "choose a user process", "it is a kernel thread")
 	}
@@ -140,7 +140,7 @@ func (src *Source) Check(f *base.Findings) {
 }
 
 // CheckOrphans refuses a tree whose cgroup has processes that do not descend from its root.
-func (src *Source) CheckOrphans(f *base.Findings) {
+func (src *processesSource) CheckOrphans(f *base.Findings) {
 	if len(src.Orphans) > 0 {
 		f.Refuse("processes", "start it in its own pid namespace with `drover run NAME -- COMMAND`, or adopt a root that is the parent of all",
 			"not below the service's main process, and would stay behind: %s", base.Who(src.Orphans))
@@ -149,7 +149,7 @@ func (src *Source) CheckOrphans(f *base.Findings) {
 
 // CheckSession refuses a session that began outside the tree's pid namespace, and sets CRIU's --shell-job if only the
 // session's leader is outside the tree.
-func (src *Source) CheckSession(f *base.Findings, o *engine.Options) {
+func (src *processesSource) CheckSession(f *base.Findings, o *engine.Options) {
 	switch {
 	case len(src.leadOutside) > 0:
 		f.Refuse("session", "start it with `drover run NAME -- COMMAND` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", base.Who(src.leadOutside))
@@ -160,7 +160,7 @@ func (src *Source) CheckSession(f *base.Findings, o *engine.Options) {
 }
 
 // CheckShadowStacks makes CRIU, rather than drover, transfer the memory of a tree that uses shadow stacks.
-func (src *Source) CheckShadowStacks(f *base.Findings, o *engine.Options) {
+func (src *processesSource) CheckShadowStacks(f *base.Findings, o *engine.Options) {
 	if len(src.ShadowStacks) > 0 {
 		o.ShadowStack = true
 		f.OK("memory", "all of it goes through images, which takes longer in the freeze: a shadow stack is used by %s", base.Who(src.ShadowStacks))

@@ -10,21 +10,21 @@ import (
 	"drover/worker/internal/tree/pids"
 )
 
-// Target holds what a target host offers a tree's processes.
-type Target struct {
+// processesTarget holds what a target host offers a tree's processes.
+type processesTarget struct {
 	TakenPids map[int]string // the tree's pids that are in use here, with the name of the process that has each
 	Users     map[int]bool   // the uids in the /etc/passwd that the tree would see here
 
 	givesPids        bool // a new pid namespace could give the tree all of its pids
 	freePidsFrom     int  // a pid that is followed by many free ones
-	resources        resources
+	resources        targetResources
 	alwaysSpeculates bool // a thread cannot turn speculation off here, and the processor needs that
 	accounts         hostAccounts
 }
 
-// InspectTarget reads this host's pids, users and cgroup controllers.
-func InspectTarget(inv workerapi.Inventory) (Target, error) {
-	dst := Target{Users: map[int]bool{}}
+// inspectProcessesTarget reads this host's pids, users and cgroup controllers.
+func inspectProcessesTarget(inv workerapi.Inventory) (processesTarget, error) {
+	dst := processesTarget{Users: map[int]bool{}}
 	if err := dst.inspectPids(inv); err != nil {
 		return dst, err
 	}
@@ -35,7 +35,7 @@ func InspectTarget(inv workerapi.Inventory) (Target, error) {
 }
 
 // inspectPids finds which of the tree's pids are taken. Threads have pids too, on both hosts.
-func (dst *Target) inspectPids(inv workerapi.Inventory) error {
+func (dst *processesTarget) inspectPids(inv workerapi.Inventory) error {
 	if inv.OwnPidNS {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (dst *Target) inspectPids(inv workerapi.Inventory) error {
 }
 
 // CheckPids checks that the restored processes and threads can keep their pids.
-func (dst *Target) CheckPids(f *base.Findings, inv workerapi.Inventory) {
+func (dst *processesTarget) CheckPids(f *base.Findings, inv workerapi.Inventory) {
 	if inv.OwnPidNS {
 		f.OK("pids", "the service has its own pid namespace")
 		return

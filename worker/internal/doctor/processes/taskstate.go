@@ -9,9 +9,9 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// InspectTaskState looks for the state that CRIU neither saves nor refuses. It adds a suspect for what no restore can set,
+// inspectTaskState looks for the state that CRIU neither saves nor refuses. It adds a suspect for what no restore can set,
 // and records what a target needs for the rest.
-func InspectTaskState(tree *base.Tree) error {
+func inspectTaskState(tree *base.Tree) error {
 	if err := taskstate.Available(); err != nil {
 		tree.Findings.Undecided("processes", "unread:task-state", "boot a kernel with BTF that lets the worker load BPF programs, or move it with --mode cold",
 			"this host cannot tell whether it has protection keys, a Landlock sandbox or other state that CRIU would lose: %s", err)
@@ -58,7 +58,7 @@ func needsOf(all []taskstate.Process) (needs []string) {
 }
 
 // CheckSpeculation refuses a target that cannot protect a tree which has turned speculation off.
-func (dst *Target) CheckSpeculation(f *base.Findings, inv workerapi.Inventory) {
+func (dst *processesTarget) CheckSpeculation(f *base.Findings, inv workerapi.Inventory) {
 	if slices.Contains(inv.Needs, workerapi.LimitedSpeculation) && dst.alwaysSpeculates {
 		f.Refuse("cpu", "boot this host without mitigations=off, or use --mode cold",
 			"the service has turned speculation off (PR_SET_SPECULATION_CTRL), which the kernel here does not offer")

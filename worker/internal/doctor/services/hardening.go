@@ -32,7 +32,7 @@ func setBy(hardening []string, files []container.UnitFile) map[string]string {
 
 // CheckHardening compares the unit's sandbox settings on both hosts. They must match if the target's systemd builds the
 // sandbox into which the tree is restored. Otherwise the next start here must be no less confined.
-func (dst *Target) CheckHardening(f *base.Findings, inv workerapi.Inventory) {
+func (dst *TargetCheck) CheckHardening(f *base.Findings, inv workerapi.Inventory) {
 	if !dst.HasUnit() {
 		return
 	}

@@ -12,17 +12,17 @@ import (
 
 // NoteUse records that the tree talks to a well-known daemon of its host. A move cuts that connection, and the tree
 // connects to the target's daemon instead.
-func NoteUse(tree *base.Tree, s external.Service) {
+func NoteUse(tree *base.Tree, s external.LocalService) {
 	if !slices.Contains(tree.Inv.HostServices, s.Name) && Provides(s) {
 		tree.Inv.HostServices = append(tree.Inv.HostServices, s.Name)
 	}
 }
 
 // Provides reports whether a service listens on this host.
-func Provides(s external.Service) bool {
+func Provides(s external.LocalService) bool {
 	if s.Port != 0 {
 		at := workerapi.Listener{Proto: "tcp", Address: "127.0.0.1", Port: int(s.Port)}
-		return slices.ContainsFunc(network.Listening(0), func(have workerapi.Listener) bool { return network.Clash(at, have) })
+		return slices.ContainsFunc(network.Listening(0), func(have workerapi.Listener) bool { return network.PortsClash(at, have) })
 	}
 	all, _ := socktab.ListUnix() // without a list, nothing is known to listen
 	for _, socket := range all {
@@ -34,9 +34,9 @@ func Provides(s external.Service) bool {
 }
 
 // CheckHostServices says on the target whether the tree will find the services that it uses.
-func CheckHostServices(f *base.Findings, inv workerapi.Inventory, here func(external.Service) bool) {
+func CheckHostServices(f *base.Findings, inv workerapi.Inventory, here func(external.LocalService) bool) {
 	for _, name := range inv.HostServices {
-		switch s, known := external.Named(name); {
+		switch s, known := external.NamedService(name); {
 		case !known:
 			f.Refuse("host services", "upgrade drover here", "the service uses its host's %s, which this release does not know", name)
 		case here(s):

@@ -95,7 +95,7 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	default:
 		f.OK(managerCheck, "systemd takes the service over as %s", inv.Unit)
 	}
-	if inv.MustRestart { // sets.CheckInstalled refuses it
+	if inv.MustRestart { // sets.checkInstalled refuses it
 		return
 	}
 	for _, program := range inv.Installed {

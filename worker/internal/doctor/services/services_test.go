@@ -51,7 +51,7 @@ func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Hardening: source}
 		inv.Options.Seated = c.placeholder
 		f := &base.Findings{Host: "beta"}
-		dst := Target{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")}}
+		dst := TargetCheck{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")}}
 		dst.CheckHardening(f, inv)
 		if got, ok := find(f.List, "hardening", c.want); !ok || len(f.List) != 1 || !strings.Contains(got.Detail, c.says) {
 			t.Errorf("%+v: %+v", c, f.List)
@@ -142,7 +142,7 @@ func TestConfinementThatComesWithADropInIsNotLacking(t *testing.T) {
 		{Path: "/etc/default/web", Content: []byte("#SystemCallFilter=\n")},
 	})
 	for carried, want := range map[string][]string{dropIns: nil, "/etc/default/web": {"confinement:web.service"}} {
-		f, dst := &base.Findings{}, Target{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service"}}
+		f, dst := &base.Findings{}, TargetCheck{Unit: supervisor.Offer{Cgroup: "/system.slice/web.service"}}
 		dst.Expect(inv, []string{carried})
 		if dst.CheckHardening(f, inv); !slices.Equal(decisions(f.List), want) {
 			t.Errorf("if %s comes along: %+v", carried, f.List)
@@ -166,7 +166,7 @@ func TestAMissingUnitComesAlongOrRefuses(t *testing.T) {
 		if inv.Options.Seated = c.sandboxed; c.file != "" {
 			inv.UnitOutline = workerapi.UnitOutline{File: c.file, Cgroup: "/system.slice/web.service"}
 		}
-		f, dst := &base.Findings{}, Target{}
+		f, dst := &base.Findings{}, TargetCheck{}
 		dst.Expect(inv, []string{file})
 		if CheckUnit(f, inv, dst.Unit); !slices.Equal(decisions(f.List), c.want) {
 			t.Errorf("%s: %+v", name, f.List)

@@ -19,8 +19,8 @@ const mostNaming = 16
 // endpointsOf returns the local endpoints that a tree's command lines, variables and configuration name.
 func endpointsOf(w workload.Status) []string { return allFiles.Endpoints(programOf(w)) }
 
-// Mentions returns a function that reports whether those have an address or a name. It reads them at its first call.
-func Mentions(w workload.Status) func(word string) bool {
+// setMentions returns a function that reports whether those have an address or a name. It reads them at its first call.
+func setMentions(w workload.Status) func(word string) bool {
 	words := sync.OnceValue(func() map[string]bool {
 		p, words := programOf(w)
 		return allFiles.Words(p, slices.Concat(words, w.Spec.Command))
@@ -28,10 +28,10 @@ func Mentions(w workload.Status) func(word string) bool {
 	return func(word string) bool { return words()[word] }
 }
 
-var allFiles = configuration.Host{Moves: func(string) bool { return false }}
+var allFiles = configuration.ConfigHost{Moves: func(string) bool { return false }}
 
 // programOf returns what a tree runs, with its command lines and variables.
-func programOf(w workload.Status) (p configuration.Program, words []string) {
+func programOf(w workload.Status) (p configuration.ConfigProgram, words []string) {
 	var programs []string
 	pids := proc.Tree(w.Pid, w.Cgroup)
 	for _, pid := range pids[:min(len(pids), mostNaming)] {
@@ -48,7 +48,7 @@ func programOf(w workload.Status) (p configuration.Program, words []string) {
 		}
 	}
 	if p.Names = append(discover.NamesOf(programs), w.Spec.Find.Unit); w.Spec.Traits().OwnRoot {
-		p = configuration.Program{} // it does not read the host's files
+		p = configuration.ConfigProgram{} // it does not read the host's files
 	}
 	return p, words
 }

@@ -40,9 +40,9 @@ func (set *search) noteInstalled(ctx context.Context) error {
 	return nil
 }
 
-// CheckInstalled refuses a target that could restore a workload but not start it again, if the inventory asks for that.
+// checkInstalled refuses a target that could restore a workload but not start it again, if the inventory asks for that.
 // unknownUsers are the workload's users that this host lacks.
-func CheckInstalled(f *base.Findings, inv workerapi.Inventory, unknownUsers []string) {
+func checkInstalled(f *base.Findings, inv workerapi.Inventory, unknownUsers []string) {
 	if !inv.MustRestart || inv.Spec.Traits().OwnRoot {
 		return
 	}

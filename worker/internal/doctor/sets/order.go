@@ -26,30 +26,30 @@ func (set *search) noteUnitOrder(ctx context.Context, here []workload.Status) er
 	}
 	units, err := supervisor.Systemd(inv.Unit).StartsAfter(ctx)
 	for _, unit := range units {
-		if name := workloadOf(unit, here); name != "" {
+		if name := workloadOfProcess(unit, here); name != "" {
 			inv.After = append(inv.After, name)
 		}
 	}
 	return err
 }
 
-// workloadOf returns the living workload that a unit runs, or "".
-func workloadOf(unit string, here []workload.Status) string {
+// workloadOfProcess returns the living workload that a unit runs, or "".
+func workloadOfProcess(unit string, here []workload.Status) string {
 	if i := slices.IndexFunc(here, func(w workload.Status) bool { return base.Alive(w.State) && path.Base(w.Cgroup) == unit }); i >= 0 {
 		return here[i].Name
 	}
 	return ""
 }
 
-// Dependents returns the workloads that would stop with a service, if they are the only reason why its cold move was
+// setDependents returns the workloads that would stop with a service, if they are the only reason why its cold move was
 // refused. It can move cold together with them.
-func Dependents(refusal error, here []workload.Status) (names []string) {
+func setDependents(refusal error, here []workload.Status) (names []string) {
 	var stopped *supervisor.DependentsError
 	if !errors.As(refusal, &stopped) {
 		return nil
 	}
 	for _, unit := range stopped.Units {
-		names = append(names, workloadOf(unit, here))
+		names = append(names, workloadOfProcess(unit, here))
 	}
 	if slices.Contains(names, "") {
 		return nil

@@ -29,12 +29,12 @@ func (t ties) add(other, format string, args ...any) {
 // search is one search for the workloads to which a tree is tied.
 type search struct {
 	tree    *base.Tree
-	sockets *sockets.Source
+	sockets *sockets.socketsSource
 }
 
-// Inspect finds the workloads that have to stay on one host with the workload w, and adds a warning for each. A refusal
+// inspectSet finds the workloads that have to stay on one host with the workload w, and adds a warning for each. A refusal
 // of connections that survive if such a workload moves along is marked with its name. here lists this host's workloads.
-func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder *peers.Finder, w workload.Status, here []workload.Status) error {
+func inspectSet(ctx context.Context, tree *base.Tree, socks *sockets.socketsSource, finder *peers.Finder, w workload.Status, here []workload.Status) error {
 	set := search{tree, socks}
 	here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool {
 		otherPod := o.Spec.Traits().SetDirectory != w.Spec.Traits().SetDirectory // a pod moves alone, and is reached from any node
@@ -130,8 +130,8 @@ func (set *search) addTies(all ties, name string, found []peers.Tie) {
 
 // splitConnections replaces the refusal of the tree's TCP connections by one refusal for each workload that they depend
 // on, and one for the rest.
-func (set *search) splitConnections(all ties, found *peers.Found) {
-	needs := map[string][]sockets.Connection{} // by workload; "" for the rest
+func (set *search) splitConnections(all ties, found *peers.FoundPeers) {
+	needs := map[string][]sockets.socketConnection{} // by workload; "" for the rest
 	for _, c := range set.sockets.Connections {
 		ends := peers.Ends{Local: c.Local, Remote: c.Remote}
 		other, holder := found.Needs(set.tree.Spec.Name, ends), found.ThroughAddressOf(set.tree.Spec.Name, ends)

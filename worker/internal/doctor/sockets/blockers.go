@@ -18,37 +18,37 @@ const acceptFix = "see why the program does not accept its connections, and try 
 
 // These are states of a socket that block a dump for as long as they persist.
 var (
-	Corked = &base.Blocker{
+	corked = &base.Blocker{
 		Check:  "sockets",
 		Detail: "has a corked UDP socket, which CRIU cannot dump",
 		Fix:    "try again when it has cleared UDP_CORK",
 	}
-	UnacceptedUnix = &base.Blocker{
+	unacceptedUnix = &base.Blocker{
 		Check:    "sockets",
 		Detail:   "has a unix connection that waits to be accepted, and that CRIU cannot dump: ",
 		Fix:      acceptFix,
 		InPoints: true,
 	}
-	UnacceptedTCP = &base.Blocker{
+	unacceptedTCP = &base.Blocker{
 		Check:  "tcp",
 		Detail: "does not accept a connection, which CRIU cannot dump, at ",
 		Fix:    acceptFix,
 	}
-	OpenLookup = &base.Blocker{
+	openLookup = &base.Blocker{
 		Check:      "sockets",
 		Detail:     "keeps a connection open that cannot move, to ",
 		Fix:        "try again when it has closed that connection; if it connects again by itself, move it with --reset-connections",
 		Resettable: true,
 	}
-	MappedTCP = &base.Blocker{
+	mappedTCP = &base.Blocker{
 		Check:  "sockets",
 		Detail: "has mapped a TCP socket, as for TCP_ZEROCOPY_RECEIVE, which CRIU cannot dump",
 		Fix:    "try again when it has unmapped that socket, or move it with --mode cold",
 	}
 )
 
-// IsMappedTCP reports whether a mapping is of a TCP socket. CRIU dumps only the rings of packet sockets.
-func IsMappedTCP(pid int, m proc.Mapping) bool {
+// isMappedTCP reports whether a mapping is of a TCP socket. CRIU dumps only the rings of packet sockets.
+func isMappedTCP(pid int, m proc.Mapping) bool {
 	if !strings.HasPrefix(m.Path, "socket:") {
 		return false
 	}
@@ -56,13 +56,13 @@ func IsMappedTCP(pid int, m proc.Mapping) bool {
 }
 
 // SuspectMappedTCP adds a suspect for a process that has mapped a TCP socket.
-func (src *Source) SuspectMappedTCP(p *base.Process) {
-	if src.tree.Suspects.Count(MappedTCP) > 0 {
+func (src *socketsSource) SuspectMappedTCP(p *base.Process) {
+	if src.tree.Suspects.Count(mappedTCP) > 0 {
 		return
 	}
-	src.tree.Suspects.Add(MappedTCP, p.Owns(""), base.Recurs(func() (found bool) {
+	src.tree.Suspects.Add(mappedTCP, p.Owns(""), base.Recurs(func() (found bool) {
 		for _, p := range src.tree.CurrentProcs() {
-			_ = proc.EachMapping(p.Pid, func(m proc.Mapping) { found = found || IsMappedTCP(p.Pid, m) }) // it may have ended
+			_ = proc.EachMapping(p.Pid, func(m proc.Mapping) { found = found || isMappedTCP(p.Pid, m) }) // it may have ended
 		}
 		return found
 	}))
@@ -70,10 +70,10 @@ func (src *Source) SuspectMappedTCP(p *base.Process) {
 
 // suspectInternet adds a suspect for a corked UDP socket, or a TCP listener with connections in its accept queue. fd is
 // a duplicate of the socket.
-func (src *Source) suspectInternet(s heldSocket, fd, family, protocol int, listens bool) {
+func (src *socketsSource) suspectInternet(s heldSocket, fd, family, protocol int, listens bool) {
 	switch {
 	case protocol == unix.IPPROTO_UDP && isCorked(fd):
-		src.tree.Suspects.Add(Corked, s.Owner, func() bool {
+		src.tree.Suspects.Add(corked, s.Owner, func() bool {
 			again, err := osfile.DuplicateFrom(s.host, s.fd)
 			if err != nil {
 				return false
@@ -89,7 +89,7 @@ func (src *Source) suspectInternet(s heldSocket, fd, family, protocol int, liste
 		table := proc.Path(s.host, map[int]string{unix.AF_INET: "net/tcp", unix.AF_INET6: "net/tcp6"}[family])
 		waiting := unaccepted(table, at.Port())
 		s.What = at.String()
-		src.tree.Suspects.Add(UnacceptedTCP, s.Owner, func() bool {
+		src.tree.Suspects.Add(unacceptedTCP, s.Owner, func() bool {
 			now := unaccepted(table, at.Port())
 			for ends := range waiting {
 				if !now[ends] {
@@ -121,7 +121,7 @@ func unaccepted(table string, port uint16) map[string]bool {
 
 // suspectUnix adds suspects for the accept queues of unix listeners. CRIU dumps a connection that waits there only if
 // the tree has both ends, and the client has neither sent anything nor closed it.
-func (src *Source) suspectUnix(all map[uint32]socktab.Unix) {
+func (src *socketsSource) suspectUnix(all map[uint32]socktab.Unix) {
 	for inode, listener := range all {
 		server, ours := src.sockets[base.SocketName(inode)]
 		for _, client := range listener.Waiting {
@@ -138,7 +138,7 @@ func (src *Source) suspectUnix(all map[uint32]socktab.Unix) {
 				continue
 			}
 			queued := len(listener.Waiting)
-			src.tree.Suspects.Add(UnacceptedUnix, o, func() bool {
+			src.tree.Suspects.Add(unacceptedUnix, o, func() bool {
 				now, _ := src.unixSockets()                 // without a list, nothing is known to last
 				accepts := len(now[inode].Waiting) < queued // closed clients cannot be told apart
 				queued = len(now[inode].Waiting)
@@ -150,9 +150,9 @@ func (src *Source) suspectUnix(all map[uint32]socktab.Unix) {
 }
 
 // suspectLookup adds a suspect for a client of one of systemd's lookup services. A dump waits only for a short lookup.
-func (src *Source) suspectLookup(o base.Owner, client uint32, service string) {
+func (src *socketsSource) suspectLookup(o base.Owner, client uint32, service string) {
 	o.What = service
-	src.tree.Suspects.Add(OpenLookup, o, func() bool {
+	src.tree.Suspects.Add(openLookup, o, func() bool {
 		now, _ := src.unixSockets() // without a list, nothing is known to last
 		return socktab.Lookups(now)[client] != ""
 	})

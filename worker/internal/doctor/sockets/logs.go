@@ -20,7 +20,7 @@ const notifyPath = "/run/systemd/notify"
 
 // noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the journal or systemd. Only
 // trees in the host's own namespaces are sure to find the same service at the same path on another host.
-func (src *Source) noteLogSocket(ctx context.Context, name string, pid int, peer string) {
+func (src *socketsSource) noteLogSocket(ctx context.Context, name string, pid int, peer string) {
 	if src.tree.Spec.Traits().Sandboxed {
 		return
 	}
@@ -35,7 +35,7 @@ func (src *Source) noteLogSocket(ctx context.Context, name string, pid int, peer
 }
 
 // CheckLogSockets says on the target where the tree's log will go.
-func (dst *Target) CheckLogSockets(f *base.Findings, inv workerapi.Inventory) {
+func (dst *socketsTarget) CheckLogSockets(f *base.Findings, inv workerapi.Inventory) {
 	var missing []string
 	for _, o := range inv.Options.Outlets {
 		if !dst.logSockets[o.Path] && !slices.Contains(missing, o.Path) {

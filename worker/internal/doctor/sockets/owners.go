@@ -16,7 +16,7 @@ import (
 const ownersDecision = "firewall:users"
 
 // noteOwner records the owner of an internet socket, unless that is root.
-func (src *Source) noteOwner(s heldSocket) {
+func (src *socketsSource) noteOwner(s heldSocket) {
 	var st unix.Stat_t
 	if unix.Stat(proc.Path(s.host, "fd/"+strconv.Itoa(s.fd)), &st) == nil && (st.Uid != 0 || st.Gid != 0) {
 		src.owners[sockopt.Owner{UID: int(st.Uid), GID: int(st.Gid)}] = true
@@ -25,7 +25,7 @@ func (src *Source) noteOwner(s heldSocket) {
 
 // CheckOwners refuses a tree whose sockets the firewall tells from root's. A restored socket gets its owner back, but such
 // rules go by the user who has made it, and CRIU is root.
-func (src *Source) CheckOwners() error {
+func (src *socketsSource) CheckOwners() error {
 	if len(src.owners) == 0 {
 		return nil
 	}

@@ -24,7 +24,7 @@ type pipeEnds struct {
 }
 
 // NotePipe records which end of a pipe a descriptor is. name is like "pipe:[inode]", and info is the fdinfo.
-func (src *Source) NotePipe(p *base.Process, fd, name, info string) {
+func (src *socketsSource) NotePipe(p *base.Process, fd, name, info string) {
 	ends, known := src.pipes[name]
 	if !known {
 		ends.Owner, ends.host = p.Owns(name), p.Pid
@@ -45,7 +45,7 @@ type cutPipe struct {
 // FindOtherEnds finds pipes and unix sockets whose other end is held outside the tree. CRIU refuses such a socket,
 // and restores such a pipe with that end closed, which causes SIGPIPE or EOF. An end that is already closed does not
 // matter.
-func (src *Source) FindOtherEnds() {
+func (src *socketsSource) FindOtherEnds() {
 	wanted := map[string]base.Owner{}
 	for name, ends := range src.pipes {
 		if ends.reads != ends.writes && !ends.otherIsClosed() {
@@ -120,12 +120,12 @@ func (e pipeEnds) otherIsClosed() bool {
 
 // IgnorePipesTo forgets the pipes whose other end a given process holds. It is for a container's monitor, whose
 // counterpart on the target takes its place.
-func (src *Source) IgnorePipesTo(pid int) {
+func (src *socketsSource) IgnorePipesTo(pid int) {
 	src.cutPipes = slices.DeleteFunc(src.cutPipes, func(p cutPipe) bool { return p.holder == pid })
 }
 
 // CheckPipes refuses a tree with a pipe whose other end stays on this host.
-func (src *Source) CheckPipes(f *base.Findings) {
+func (src *socketsSource) CheckPipes(f *base.Findings) {
 	if len(src.cutPipes) > 0 {
 		f.Refuse("pipes", "start it with its output in files, or adopt the processes' common parent", "the other end of a pipe of %s stays behind, with %s", base.Who([]base.Owner{src.cutPipes[0].Owner}), src.cutPipes[0].What)
 	}

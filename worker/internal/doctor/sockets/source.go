@@ -23,9 +23,9 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Source collects the facts about a tree's sockets and pipes on its current host.
-type Source struct {
-	Connections []Connection            // established TCP connections, except relayed ones and those with the host's services
+// socketsSource collects the facts about a tree's sockets and pipes on its current host.
+type socketsSource struct {
+	Connections []socketConnection      // established TCP connections, except relayed ones and those with the host's services
 	Unix        UnixConnections         // unix connections whose other end is outside the tree
 	OtherEnds   map[base.Owner]OtherEnd // for the entries of Unix
 	Undumpable  []base.Owner            // sockets that CRIU cannot dump; What is the family or protocol, such as "SCTP"
@@ -35,7 +35,7 @@ type Source struct {
 	HasExtras bool
 
 	tree  *base.Tree
-	files *files.Source // is told the paths to which unix sockets are bound
+	files *files.filesSource // is told the paths to which unix sockets are bound
 
 	tcpTables  *tables[socktab.TCP]
 	unixTables *tables[socktab.Unix]
@@ -47,15 +47,15 @@ type Source struct {
 	layered   []base.Owner           // TCP connections with a protocol above them; What describes each
 	guarded   []base.Owner           // sockets that would lose a protection; What is a sockopt.Extras.Guard
 	owners    map[sockopt.Owner]bool // of the internet sockets, except root
-	relayed   []Connection           // TCP connections that this host will relay after a move; What names the two ends
+	relayed   []socketConnection     // TCP connections that this host will relay after a move; What names the two ends
 	flows     []network.Flow         // the conntrack entries by which the host forwards the workload's address to its container
 	pipes     map[string]pipeEnds    // by "pipe:[inode]"
 	cutPipes  []cutPipe
 }
 
-// NewSource returns an empty Source for a tree.
-func NewSource(tree *base.Tree, files *files.Source) *Source {
-	return &Source{
+// newSocketsSource returns an empty socketsSource for a tree.
+func newSocketsSource(tree *base.Tree, files *files.filesSource) *socketsSource {
+	return &socketsSource{
 		tree: tree, files: files, OtherEnds: map[base.Owner]OtherEnd{}, sockets: map[string]heldSocket{},
 		peers: map[string]base.Owner{}, datagrams: map[string]bool{}, servers: map[string]bool{}, pipes: map[string]pipeEnds{},
 		owners: map[sockopt.Owner]bool{}, tcpTables: newTables(listTCP), unixTables: newTables(socktab.ListUnix),
@@ -63,7 +63,7 @@ func NewSource(tree *base.Tree, files *files.Source) *Source {
 }
 
 // NoteSocket records a descriptor of the socket with a name like "socket:[inode]", for Inspect to examine.
-func (src *Source) NoteSocket(p *base.Process, fd, name string) {
+func (src *socketsSource) NoteSocket(p *base.Process, fd, name string) {
 	if _, known := src.sockets[name]; !known {
 		n, _ := strconv.Atoi(fd)
 		src.sockets[name] = heldSocket{p.Owns(""), p.Pid, n}
@@ -88,7 +88,7 @@ var (
 )
 
 // Inspect inspects each socket once.
-func (src *Source) Inspect(ctx context.Context) error {
+func (src *socketsSource) Inspect(ctx context.Context) error {
 	names := make([]string, 0, len(src.sockets))
 	names = slices.AppendSeq(names, maps.Keys(src.sockets))
 	slices.Sort(names)
@@ -111,7 +111,7 @@ func (src *Source) Inspect(ctx context.Context) error {
 }
 
 // socket examines one socket of the tree through a duplicate of its descriptor.
-func (src *Source) socket(ctx context.Context, name string, s heldSocket) error {
+func (src *socketsSource) socket(ctx context.Context, name string, s heldSocket) error {
 	fd, err := osfile.DuplicateFrom(s.host, s.fd)
 	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
 		return nil // closed meanwhile
@@ -166,12 +166,12 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 }
 
 // internet records an IP socket as an established connection or as a listening port.
-func (src *Source) internet(o base.Owner, fd, family, kind, protocol int, listens bool) {
+func (src *socketsSource) internet(o base.Owner, fd, family, kind, protocol int, listens bool) {
 	local := addressOf(unix.Getsockname(fd))
 	if protocol == unix.IPPROTO_TCP && !listens {
 		remote := addressOf(unix.Getpeername(fd)) // it has none if it has just ended, or has not begun
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && isConnection(int(info.State)) && remote.IsValid() {
-			src.noteConnection(Connection{o, local, remote}, sockopt.LayerName(sockopt.ULP(fd)))
+			src.noteConnection(socketConnection{o, local, remote}, sockopt.LayerName(sockopt.ULP(fd)))
 		}
 		return
 	}
@@ -228,13 +228,13 @@ var familyFixes = map[string]string{
 	"SMC": "start it without smc_run",
 }
 
-func (src *Source) noteGuard(o base.Owner, guard string) {
+func (src *socketsSource) noteGuard(o base.Owner, guard string) {
 	o.What = guard
 	src.guarded = append(src.guarded, o)
 }
 
 // CheckFamilies refuses each family and protocol that CRIU cannot dump, and each protection that it would drop.
-func (src *Source) CheckFamilies(f *base.Findings) {
+func (src *socketsSource) CheckFamilies(f *base.Findings) {
 	f.RefuseEach("sockets", src.guarded, nil, "move it with --mode cold", "a socket with %s would lose that: %s")
 	f.RefuseEach("sockets", src.Undumpable, familyFixes, "close such sockets before the move", "sockets of the kind %s cannot be dumped: %s")
 }

@@ -66,13 +66,13 @@ func listTCP() (map[uint32]socktab.TCP, error) {
 
 // fromTables examines a connection without a duplicate of its descriptor, which could harm the program: see
 // osfile.DuplicateFrom. It returns false for other sockets, and if the kernel has no such tables.
-func (src *Source) fromTables(ctx context.Context, name string, s heldSocket) (done bool) {
+func (src *socketsSource) fromTables(ctx context.Context, name string, s heldSocket) (done bool) {
 	link := proc.Path(s.host, "fd/"+strconv.Itoa(s.fd))
 	switch protocol := proc.SocketProtocol(link); {
 	case strings.HasPrefix(protocol, "TCP"), strings.HasPrefix(protocol, "MPTCP"): // plain TCP too, if such a listener has accepted it
 		c, _ := src.tcpTables.find(s.host, inodeOf(name)) // one that has ended, or has not begun, is in no table
 		if done = src.tcpTables.err == nil && c.State != socktab.Listening; done && isConnection(int(c.State)) {
-			src.noteConnection(Connection{s.Owner, c.Local, c.Remote}, sockopt.LayerName(c.ULP))
+			src.noteConnection(socketConnection{s.Owner, c.Local, c.Remote}, sockopt.LayerName(c.ULP))
 			src.noteOwner(s)
 			if c.HasMD5 {
 				src.noteGuard(s.Owner, sockopt.Keys)

@@ -15,16 +15,16 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// Target holds what a target host has at the paths of a tree's unix sockets.
-type Target struct {
+// socketsTarget holds what a target host has at the paths of a tree's unix sockets.
+type socketsTarget struct {
 	TakenPaths []string // the tree's socket paths at which another program listens here
 
 	logSockets map[string]bool // whether each journal socket that the tree uses exists here
 }
 
-// InspectTarget examines the inventory's socket paths on this host. here lists this host's workloads.
-func InspectTarget(inv workerapi.Inventory, here []workload.Status) Target {
-	dst := Target{logSockets: map[string]bool{}}
+// inspectSocketsTarget examines the inventory's socket paths on this host. here lists this host's workloads.
+func inspectSocketsTarget(inv workerapi.Inventory, here []workload.Status) socketsTarget {
+	dst := socketsTarget{logSockets: map[string]bool{}}
 	dst.inspectUnixSockets(inv, here)
 	for _, o := range inv.Options.Outlets {
 		dst.logSockets[o.Path] = isSocket(o.Path)
@@ -33,7 +33,7 @@ func InspectTarget(inv workerapi.Inventory, here []workload.Status) Target {
 }
 
 // CheckPaths refuses a target on which another program listens at one of the tree's socket paths.
-func (dst *Target) CheckPaths(f *base.Findings) {
+func (dst *socketsTarget) CheckPaths(f *base.Findings) {
 	for _, s := range dst.TakenPaths {
 		f.Refuse("sockets", "end that program, or give the service another path; a service that drover has started gets directories of its own with `--run own`, or a volume",
 			"another program here listens at %s, as the service does", s)
@@ -42,7 +42,7 @@ func (dst *Target) CheckPaths(f *base.Findings) {
 
 // inspectUnixSockets finds local programs that listen at the tree's socket paths, which a restore would take from them.
 // It ignores those that the move replaces.
-func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.Status) {
+func (dst *socketsTarget) inspectUnixSockets(inv workerapi.Inventory, here []workload.Status) {
 	if inv.Spec.SeesHostsPaths() {
 		replaced := sync.OnceValue(func() map[string]bool { return replacedSockets(inv, here) })
 		dst.TakenPaths = socktab.TakenPaths(inv.Sockets, func(inode uint32) bool { return replaced()[base.SocketName(inode)] })

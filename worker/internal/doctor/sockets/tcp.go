@@ -15,14 +15,14 @@ import (
 	"drover/worker/internal/tree/external"
 )
 
-// Connection is an established TCP connection of the tree.
-type Connection struct {
+// socketConnection is an established TCP connection of the tree.
+type socketConnection struct {
 	base.Owner
 	Local, Remote netip.AddrPort
 }
 
 // noteConnection records a connection. layer is its sockopt.Extras.Layer.
-func (src *Source) noteConnection(c Connection, layer string) {
+func (src *socketsSource) noteConnection(c socketConnection, layer string) {
 	if layer == "" {
 		src.Connections = append(src.Connections, c)
 		return
@@ -34,7 +34,7 @@ func (src *Source) noteConnection(c Connection, layer string) {
 
 // findRelayed moves from Connections to relayed the connections at the host's own address that this host can forward to
 // the workload after a move. That needs a cluster network.
-func (src *Source) findRelayed() error {
+func (src *socketsSource) findRelayed() error {
 	addr, ok := src.tree.Spec.Routed()
 	if !ok || src.tree.Inv.OwnNetNS {
 		return nil
@@ -44,7 +44,7 @@ func (src *Source) findRelayed() error {
 		all = append(all, image.Connection{Local: c.Local, Peer: c.Remote})
 	}
 	can, err := external.Relayable(addr, all)
-	src.Connections = slices.DeleteFunc(src.Connections, func(c Connection) bool {
+	src.Connections = slices.DeleteFunc(src.Connections, func(c socketConnection) bool {
 		is := can[image.Connection{Local: c.Local, Peer: c.Remote}]
 		if c.What = fmt.Sprintf("from %s to %s", c.Local, c.Remote); is {
 			src.relayed = append(src.relayed, c)
@@ -56,7 +56,7 @@ func (src *Source) findRelayed() error {
 
 // checkRelayed warns that relayed connections go on depending on this host. It leaves out those to a published port, which
 // depend on the host that they came by in any case.
-func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []Connection) {
+func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []socketConnection) {
 	var ends []string
 	for _, c := range all {
 		if !inv.Spec.Publishes(c.Local) {
@@ -72,11 +72,11 @@ func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []Connection) {
 }
 
 // keepAdvice says how a tree in its host's network could keep connections that end when it leaves.
-func keepAdvice(inv workerapi.Inventory, bound []Connection) string {
+func keepAdvice(inv workerapi.Inventory, bound []socketConnection) string {
 	address, has := base.PrefixOf(inv.Spec)
 	addr, inNetwork := inv.Spec.Routed()
 	remote := func(like func(netip.Addr) bool) bool {
-		return slices.ContainsFunc(bound, func(c Connection) bool {
+		return slices.ContainsFunc(bound, func(c socketConnection) bool {
 			return c.Local.Addr().IsGlobalUnicast() && c.Remote.Addr() != c.Local.Addr() && like(c.Local.Addr())
 		})
 	}
@@ -96,7 +96,7 @@ func keepAdvice(inv workerapi.Inventory, bound []Connection) string {
 
 // dropServicePorts removes from Connections those with the host's well-known daemons, to which the tree reconnects
 // after a move.
-func (src *Source) dropServicePorts() {
+func (src *socketsSource) dropServicePorts() {
 	if src.tree.Inv.OwnNetNS {
 		return
 	}
@@ -106,7 +106,7 @@ func (src *Source) dropServicePorts() {
 			accepted[c.Remote] = true
 		}
 	}
-	src.Connections = slices.DeleteFunc(src.Connections, func(c Connection) bool {
+	src.Connections = slices.DeleteFunc(src.Connections, func(c socketConnection) bool {
 		s, is := external.AtPort(c.Remote)
 		if is = is && !accepted[c.Local]; is {
 			services.NoteUse(src.tree, s)
@@ -116,7 +116,7 @@ func (src *Source) dropServicePorts() {
 }
 
 // CheckTCP reports which of the tree's established TCP connections survive a move, and refuses the others.
-func (src *Source) CheckTCP(f *base.Findings, o *engine.Options) {
+func (src *socketsSource) CheckTCP(f *base.Findings, o *engine.Options) {
 	checkConnections(f, o, src.tree.Inv, src.Connections, src.relayed)
 	o.TCPEstablished = o.TCPEstablished || len(src.layered) > 0
 	checkStaying(f, src.tree.Inv, "tcp", src.layered, "try again when they have ended, or move it with --mode cold")
@@ -124,7 +124,7 @@ func (src *Source) CheckTCP(f *base.Findings, o *engine.Options) {
 
 // CheckNAT reads the host's conntrack entries for a container with its own network namespace, and refuses the
 // connections that depend on the host's address.
-func (src *Source) CheckNAT(f *base.Findings) (err error) {
+func (src *socketsSource) CheckNAT(f *base.Findings) (err error) {
 	if !src.tree.Inv.OwnNetNS {
 		return nil
 	}
@@ -139,17 +139,17 @@ func (src *Source) CheckNAT(f *base.Findings) (err error) {
 
 // checkConnections checks established TCP connections. One survives if both ends keep their addresses, or if this
 // host relays it.
-func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Inventory, all, relayed []Connection) {
+func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Inventory, all, relayed []socketConnection) {
 	if len(all)+len(relayed) == 0 {
 		return
 	}
 	o.TCPEstablished = true
 	checkRelayed(f, inv, relayed)
 	address, _ := base.PrefixOf(inv.Spec)
-	inTree := func(c Connection) bool {
-		return slices.ContainsFunc(all, func(d Connection) bool { return d.Local == c.Remote && d.Remote == c.Local })
+	inTree := func(c socketConnection) bool {
+		return slices.ContainsFunc(all, func(d socketConnection) bool { return d.Local == c.Remote && d.Remote == c.Local })
 	}
-	var bound []Connection
+	var bound []socketConnection
 	var owners []base.Owner
 	for _, c := range all {
 		if !inv.OwnNetNS && c.Local.Addr() != address.Addr() && !(c.Local.Addr().IsLoopback() && inTree(c)) {
@@ -164,7 +164,7 @@ func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Invento
 }
 
 // checkForwarded refuses the connections of a container behind NAT that depend on its host's own address.
-func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection, flows []network.Flow) {
+func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []socketConnection, flows []network.Flow) {
 	if inv.Spec.Relays() {
 		return
 	}
@@ -179,7 +179,7 @@ func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection,
 }
 
 // TCPRefusals returns the refusals that some of the tree's connections cause if it moves without other workloads.
-func (src *Source) TCPRefusals(connections []Connection) []workerapi.Finding {
+func (src *socketsSource) TCPRefusals(connections []socketConnection) []workerapi.Finding {
 	f := &base.Findings{Host: src.tree.Inv.Host}
 	if src.tree.Inv.OwnNetNS {
 		checkForwarded(f, src.tree.Inv, connections, src.flows)

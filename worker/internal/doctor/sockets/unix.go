@@ -24,7 +24,7 @@ type UnixConnections struct {
 }
 
 // findPeers finds the other ends of the tree's connected unix sockets.
-func (src *Source) findPeers() error {
+func (src *socketsSource) findPeers() error {
 	all, err := src.unixSockets()
 	lookups := socktab.Lookups(all)
 	for own, s := range all {
@@ -52,7 +52,7 @@ func (src *Source) findPeers() error {
 }
 
 // unixSockets lists the unix sockets of the tree's network namespace.
-func (src *Source) unixSockets() (all map[uint32]socktab.Unix, err error) {
+func (src *socketsSource) unixSockets() (all map[uint32]socktab.Unix, err error) {
 	ns := ""
 	if src.tree.Inv.OwnNetNS {
 		ns = proc.Path(src.tree.Procs[0].Pid, "ns/net")
@@ -66,7 +66,7 @@ func (src *Source) unixSockets() (all map[uint32]socktab.Unix, err error) {
 
 // isToService reports whether the peer of a unix socket is one of the host's well-known daemons, and if so records the
 // use.
-func (src *Source) isToService(peer socktab.Unix) bool {
+func (src *socketsSource) isToService(peer socktab.Unix) bool {
 	service, is := external.AtPath(peer.Name)
 	if is {
 		services.NoteUse(src.tree, service)
@@ -84,7 +84,7 @@ type OtherEnd struct {
 }
 
 // noteOtherEnd records that process pid holds the named socket, which is the peer of o's socket.
-func (src *Source) noteOtherEnd(o base.Owner, name string, pid int) {
+func (src *socketsSource) noteOtherEnd(o base.Owner, name string, pid int) {
 	mount, _ := cgroup.Mount()
 	group, err := cgroup.Of(strconv.Itoa(pid))
 	if err != nil {

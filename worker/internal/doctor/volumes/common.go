@@ -40,7 +40,7 @@ func sharersOf(name, dir string, here []workload.Status, m mounts.Table, uses []
 
 // detects reports whether a workload will detect a directory, or one in it, because it writes there.
 func detects(w workload.Status, dir string, uses []use) bool {
-	if len(uses) == 0 || !Discovers(w.Spec) || !workload.MayHoldData(dir) {
+	if len(uses) == 0 || !discoversVolumes(w.Spec) || !workload.MayHoldData(dir) {
 		return false
 	}
 	foreign := base.Outside(w)

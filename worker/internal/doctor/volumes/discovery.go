@@ -20,14 +20,14 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// Discovers reports whether volume discovery applies to a workload.
-func Discovers(s workload.Spec) bool {
+// discoversVolumes reports whether volume discovery applies to a workload.
+func discoversVolumes(s workload.Spec) bool {
 	return s.FindVolumes && (!s.Traits().Sandboxed || s.SeesMounts())
 }
 
-// FindForMove discovers the directories that should move with a tree. If the tree could not move without a directory in
+// findForMove discovers the directories that should move with a tree. If the tree could not move without a directory in
 // which another workload has a volume, it takes that too. The two then move only together.
-func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) (discover.Result, error) {
+func findForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) (discover.Discovery, error) {
 	alone, err := findVolumes(ctx, tree, w, here, changed, tolerance{})
 	if err != nil || len(alone.Blocked) == 0 {
 		return alone, err
@@ -38,9 +38,9 @@ func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here [
 	return alone, nil
 }
 
-// RecordFound adds a workload's discovered directories to the inventory and reports on them: those that an earlier move
-// has brought to this host, and those in found, the result of FindForMove.
-func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, found discover.Result) error {
+// recordFound adds a workload's discovered directories to the inventory and reports on them: those that an earlier move
+// has brought to this host, and those in found, the result of findForMove.
+func recordFound(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, found discover.Discovery) error {
 	kept := w.Spec.Found()
 	var all []workerapi.FoundVolume
 	for _, dir := range kept {
@@ -67,11 +67,11 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 	return nil
 }
 
-// FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
+// findVolumesToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
 // new ones. It fails with errs.Refused if the tree needs files that cannot be included.
-func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) ([]string, error) {
+func findVolumesToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string) ([]string, error) {
 	found, err := findVolumes(ctx, tree, w, here, changed, tolerance{readers: true})
-	if err == nil && len(found.Blocked) > 0 { // as in FindForMove
+	if err == nil && len(found.Blocked) > 0 { // as in findForMove
 		found, err = findVolumes(ctx, tree, w, here, changed, tolerance{readers: true, members: true})
 	}
 	if err != nil {
@@ -80,9 +80,9 @@ func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []
 	if len(found.Blocked) > 0 {
 		d := found.Blocked[0]
 		return nil, errs.New(errs.Refused, "%s cannot go with it: %s", d.Path, d.Why).
-			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Blocked)))
+			WithNext("%s", nameVolumes(w.Spec, discover.DiscoveredPaths(found.Blocked)))
 	}
-	return slices.Concat(w.Spec.Found(), discover.Paths(found.Taken)), nil
+	return slices.Concat(w.Spec.Found(), discover.DiscoveredPaths(found.Taken)), nil
 }
 
 // tolerance says which other users do not keep a directory from becoming a volume.
@@ -94,17 +94,17 @@ type tolerance struct {
 // findVolumes searches for the directories that belong to the tree.
 func findVolumes(
 	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, changed []string, allow tolerance,
-) (discover.Result, error) {
+) (discover.Discovery, error) {
 	host, err := mounts.Own()
 	if err != nil {
-		return discover.Result{}, err
+		return discover.Discovery{}, err
 	}
-	t := Holdings(tree)
+	t := volumeHoldings(tree)
 	t.Changed = changed
 	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
 		if err != nil && errs.KindOf(err) != errs.Refused {
-			return discover.Result{}, err
+			return discover.Discovery{}, err
 		}
 		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
 		t.PidFile = mounts.Resolve(watch.PidFile) // older units have it in /var/run
@@ -112,7 +112,7 @@ func findVolumes(
 	if !tree.Inv.OwnPidNS {
 		t.Pids = tree.Pids()
 	}
-	return discover.Find(ctx, t, discover.Host{
+	return discover.Discover(ctx, t, discover.SearchedHost{
 		Wrote: wrote,
 		Local: func(dir string) bool {
 			m, ok := host.At(dir)
@@ -124,10 +124,10 @@ func findVolumes(
 	})
 }
 
-// Holdings lists the clues from which discovery works: the files that the tree writes outside its volumes, and its
+// volumeHoldings lists the clues from which discovery works: the files that the tree writes outside its volumes, and its
 // sockets, program names, arguments and working directories.
-func Holdings(tree *base.Tree) discover.Tree {
-	t := discover.Tree{Names: []string{tree.Spec.Name}, Kept: tree.Spec.Found(), Sockets: resolved(tree.Inv.Sockets)}
+func volumeHoldings(tree *base.Tree) discover.SearchedTree {
+	t := discover.SearchedTree{Names: []string{tree.Spec.Name}, Kept: tree.Spec.Found(), Sockets: resolved(tree.Inv.Sockets)}
 	for _, v := range tree.Spec.Volumes {
 		t.Volumes = append(t.Volumes, v.Inside)
 		if v.Host != v.Inside {
@@ -223,12 +223,12 @@ func checkKept(f *base.Findings, kept []string, users [][]use) {
 }
 
 // checkFound reports which directories move along, and refuses those that would have to and cannot.
-func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
+func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Discovery) {
 	for _, d := range r.Taken {
 		f.OK("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/base.Mebibyte, d.Why)
 	}
 	for _, d := range r.Blocked {
-		f.Refuse("volumes", nameVolumes(inv.Spec, discover.Paths(r.Blocked)), "%s cannot go with it: %s", d.Path, d.Why)
+		f.Refuse("volumes", nameVolumes(inv.Spec, discover.DiscoveredPaths(r.Blocked)), "%s cannot go with it: %s", d.Path, d.Why)
 	}
 }
 

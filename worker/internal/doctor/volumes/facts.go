@@ -127,8 +127,8 @@ type extent struct {
 	more    bool // counting stopped early
 }
 
-// MaxCounted bounds the counting of what a directory holds.
-const MaxCounted = 10_000
+// maxCounted bounds the counting of what a directory holds.
+const maxCounted = 10_000
 
 // measure counts what is below a directory, except drover's own entries. A missing directory is empty.
 func measure(ctx context.Context, top string) (e extent, err error) {
@@ -162,7 +162,7 @@ func (e *extent) count(ctx context.Context, dir string, isTop bool) (below []str
 			if isTop && volumes.Own(entry.Name()) {
 				continue
 			}
-			if e.entries == MaxCounted {
+			if e.entries == maxCounted {
 				e.more = true
 				return nil, nil
 			}

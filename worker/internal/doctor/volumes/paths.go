@@ -20,9 +20,9 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// RecordPaths adds to the inventory by which links the tree reaches its volumes, and who else can reach them. It leaves
+// recordPaths adds to the inventory by which links the tree reaches its volumes, and who else can reach them. It leaves
 // out the links among the tree's start files. binds are the host paths that a container has mounted.
-func RecordPaths(ctx context.Context, tree *base.Tree, startFiles, binds []string) (err error) {
+func recordPaths(ctx context.Context, tree *base.Tree, startFiles, binds []string) (err error) {
 	user := resources.VolumeUser{Spec: tree.Spec, Pids: tree.Pids(), Unit: tree.Inv.Unit, Binds: binds, Owners: tree.VolumeOwners}
 	if tree.Inv.Links, tree.Inv.Access, err = user.Describe(ctx); err != nil {
 		return err
@@ -49,7 +49,7 @@ func inspectPaths(ctx context.Context, inv workerapi.Inventory, here []workload.
 	if err != nil {
 		return p, err
 	}
-	accounts := access.Here()
+	accounts := access.AccessHere()
 	for _, v := range inv.Spec.Volumes {
 		if volumes.IsInner(v, inv.Spec.Volumes) && !v.Shared {
 			continue
@@ -59,8 +59,8 @@ func inspectPaths(ctx context.Context, inv workerapi.Inventory, here []workload.
 			p.refusals = append(p.refusals, refusal)
 		}
 	}
-	for _, l := range links.Lacking(inv.Links, inv.Spec) {
-		if refusal := cmp.Or(links.Check(l, inv.Spec), checkLinkUsers(ctx, inv, l, here)); refusal != nil {
+	for _, l := range links.LackingLinks(inv.Links, inv.Spec) {
+		if refusal := cmp.Or(links.CheckLink(l, inv.Spec), checkLinkUsers(ctx, inv, l, here)); refusal != nil {
 			p.refusals = append(p.refusals, refusal)
 		} else {
 			p.lacking = append(p.lacking, l)
@@ -80,7 +80,7 @@ func checkLinkUsers(ctx context.Context, inv workerapi.Inventory, l workerapi.Vo
 			WithNext("choose another target, or move that service away")
 	}
 	if at := osfile.Follow(l.Path); files.Exists(at) {
-		return errs.Wrap(Vacant(ctx, at), "the service reaches %s by the path %s", l.To, l.Path)
+		return errs.Wrap(checkVacant(ctx, at), "the service reaches %s by the path %s", l.To, l.Path)
 	}
 	return nil
 }

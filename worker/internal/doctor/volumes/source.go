@@ -24,8 +24,8 @@ import (
 	"drover/worker/internal/tree/execs"
 )
 
-// Weigh records in the inventory how many bytes a move copies for each volume, and in total.
-func Weigh(ctx context.Context, tree *base.Tree) (err error) {
+// weighVolumes records in the inventory how many bytes a move copies for each volume, and in total.
+func weighVolumes(ctx context.Context, tree *base.Tree) (err error) {
 	tree.VolumeOwners = access.NewIDs()
 	if tree.Inv.Weights, tree.VolumeNames, err = weigh(ctx, tree.Spec, tree.VolumeOwners); err != nil {
 		return err
@@ -36,8 +36,8 @@ func Weigh(ctx context.Context, tree *base.Tree) (err error) {
 	return nil
 }
 
-// Inspect checks what else on this host uses the workload's volumes.
-func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) error {
+// inspectVolumesSource checks what else on this host uses the workload's volumes.
+func inspectVolumesSource(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) error {
 	pids, _ := cgroup.Group(w.Cgroup).Pids()
 	for _, pid := range pids {
 		tree.Members[pid] = true

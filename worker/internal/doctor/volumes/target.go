@@ -13,28 +13,28 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// Target holds what a target host has at the directories that a workload's volumes would take.
-type Target struct {
+// volumesTarget holds what a target host has at the directories that a workload's volumes would take.
+type volumesTarget struct {
 	volumes []volumeFacts // for each volume whose files are copied
 	found   []foundFacts  // further facts for the volumes that drover has discovered
 	paths   pathFacts
 }
 
 // CheckDisks checks for free space on each file system that will hold volumes.
-func (dst *Target) CheckDisks(f *base.Findings, inv workerapi.Inventory) {
+func (dst *volumesTarget) CheckDisks(f *base.Findings, inv workerapi.Inventory) {
 	checkDisks(f, inv, dst.volumes)
 }
 
 // Check reports what is in the way of the volumes on this host.
-func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
+func (dst *volumesTarget) Check(f *base.Findings, inv workerapi.Inventory) {
 	checkPaths(f, dst.paths)
 	checkTargetVolumes(f, inv, dst.volumes)
 	checkFoundHere(f, inv, dst.found)
 }
 
-// InspectTarget examines the directories that the workload's volumes would take on this host. It ignores the leftover
+// inspectVolumesTarget examines the directories that the workload's volumes would take on this host. It ignores the leftover
 // copies that the move replaces, with their processes. here lists this host's workloads.
-func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload.Status) (dst Target, err error) {
+func inspectVolumesTarget(ctx context.Context, inv workerapi.Inventory, here []workload.Status) (dst volumesTarget, err error) {
 	replaced := map[int]bool{os.Getpid(): true} // the worker may be measuring the directory for another check
 	for _, w := range here {
 		if inv.Replaces(w) && w.Cgroup != "" {
@@ -66,7 +66,7 @@ type foundFacts struct {
 }
 
 // inspectFound examines the directories that the discovered volumes would take. ignored has the processes that do not count.
-func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory, ignored map[int]bool) error {
+func (dst *volumesTarget) inspectFound(ctx context.Context, inv workerapi.Inventory, ignored map[int]bool) error {
 	dirs := inv.Spec.Found()
 	if len(dirs) == 0 {
 		return nil
@@ -91,9 +91,9 @@ func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory, ig
 	return nil
 }
 
-// Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
-func Vacant(ctx context.Context, dir string) error {
-	var dst Target
+// checkVacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
+func checkVacant(ctx context.Context, dir string) error {
+	var dst volumesTarget
 	if err := dst.inspectFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}, nil); err != nil {
 		return err
 	}

@@ -31,13 +31,13 @@ func TestWhatSharesAVolumesDirectoryIsSaid(t *testing.T) {
 		{"who reads it", volumeFacts{users: []use{reader}}, "", "NO-GO", []string{"in use here by process 812 (rsync): /srv/db/wal/1"}},
 		{"who writes it", volumeFacts{users: []use{reader, writer}}, "NO-GO", "NO-GO", []string{"by processes 812 (rsync), 813 (cron)"}},
 		{"files", volumeFacts{content: extent{entries: 3, bytes: 5 << 20}}, "", "GO", []string{"/srv/db holds 3 files and directories, 5 MiB here", "come back when it leaves"}},
-		{"very many files", volumeFacts{content: extent{entries: MaxCounted, bytes: 1, more: true}}, "", "GO", []string{"more than 10000 files and directories, 1 bytes"}},
+		{"very many files", volumeFacts{content: extent{entries: maxCounted, bytes: 1, more: true}}, "", "GO", []string{"more than 10000 files and directories, 1 bytes"}},
 		{"a file in its place", volumeFacts{notDir: true}, "", "NO-GO", []string{"/srv/db is not a directory here"}},
-		{"a directory that both hosts see", volumeFacts{origin: on("nfs4", "nas:/x", 7, "7@1")}, "", "NO-GO", []string{"the very same directory on both hosts, from nas:/x"}},
-		{"a directory of another server", volumeFacts{origin: on("nfs4", "nas:/y", 7, "7@1")}, "", "", nil},
+		{"a directory that both hosts see", volumeFacts{origin: volumesOn("nfs4", "nas:/x", 7, "7@1")}, "", "NO-GO", []string{"the very same directory on both hosts, from nas:/x"}},
+		{"a directory of another server", volumeFacts{origin: volumesOn("nfs4", "nas:/y", 7, "7@1")}, "", "", nil},
 	} {
 		c.facts.dir = "/srv/db"
-		inv := workerapi.Inventory{Carried: map[string]workerapi.Origin{"/srv/db": *on("nfs4", "nas:/x", 7, "7@1")}}
+		inv := workerapi.Inventory{Carried: map[string]workerapi.Origin{"/srv/db": *volumesOn("nfs4", "nas:/x", 7, "7@1")}}
 		source, target := &base.Findings{Host: "alpha"}, &base.Findings{Host: "beta"}
 		checkSourceVolumes(source, []volumeFacts{c.facts}, nil)
 		checkTargetVolumes(target, inv, []volumeFacts{c.facts})
@@ -96,6 +96,6 @@ func TestHolesAndFurtherNamesWeighNothing(t *testing.T) {
 	}
 }
 
-func on(kind, source string, inode uint64, marks ...string) *workerapi.Origin {
+func volumesOn(kind, source string, inode uint64, marks ...string) *workerapi.Origin {
 	return &workerapi.Origin{Type: kind, Source: source, Inode: inode, Marks: marks}
 }

@@ -57,7 +57,7 @@ type (
 
 func managerOf(s workload.Spec) container.Manager {
 	name, _ := s.Container()
-	return managers.For(name)
+	return managers.ManagerOf(name)
 }
 
 func containerService(s workload.Spec, c *workerapi.Container) supervisor.Service {
@@ -66,8 +66,8 @@ func containerService(s workload.Spec, c *workerapi.Container) supervisor.Servic
 }
 
 // shimDir returns the directory of a workload's CRIU shim: the program that podman's runtime runs in place of CRIU.
-func shimDir(h *resources.Host, name string) criushim.Dir {
-	return criushim.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
+func shimDir(h *resources.Host, name string) criushim.ShimDir {
+	return criushim.ShimDir(filepath.Join(h.RunDir, "stand-in-"+name))
 }
 
 // makeShim creates shimDir if r is a container of podman's. The other managers need no shim.
@@ -110,7 +110,7 @@ func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record
 	c.Keep(was)
 	resources.RenewVolumes(r)
 	if r.Service.Pinned && r.Service.Name != c.ID && (r.Service.Unit == "" || c.Compose.Project != "") { // the old one's points may be recovered
-		if err := startguard.Pin(c); err != nil {
+		if err := startguard.PinStarts(c); err != nil {
 			return err
 		}
 		defer func() { r.Service.Pinned = true }()
@@ -212,12 +212,12 @@ func layerDir(host string) files.Dir {
 func (inspector) NetNS(_ *resources.Host, r records.Record) string { return r.Place.Container.NetNS() }
 
 // Tmpfs implements driver.Inspector. It includes /dev/shm, but not mounts that only mask a directory.
-func (inspector) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, error) {
-	all, err := tmpfs.Own(r.Pid, r.Pids(), r.Place.Container.Shm)
+func (inspector) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.OpenedTmpfs, error) {
+	all, err := tmpfs.OwnTmpfs(r.Pid, r.Pids(), r.Place.Container.Shm)
 	if err == nil && len(all) == 0 { // a health check joins the cgroup before it enters the mount namespace
-		all, err = tmpfs.Own(r.Pid, proc.Below(r.Pid), r.Place.Container.Shm)
+		all, err = tmpfs.OwnTmpfs(r.Pid, proc.Below(r.Pid), r.Place.Container.Shm)
 	}
-	return slices.DeleteFunc(all, func(o tmpfs.Opened) bool {
+	return slices.DeleteFunc(all, func(o tmpfs.OpenedTmpfs) bool {
 		hides := slices.ContainsFunc(dump.External, func(e string) bool { return strings.HasPrefix(e, "mnt["+o.Inside+"]:") })
 		if hides {
 			o.Dir.Close()
@@ -247,7 +247,7 @@ func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Reco
 func (guard) Retire(ctx context.Context, r records.Record) error {
 	err := r.Service.RetireUnit(ctx)
 	if c := r.Place.Container; c != nil {
-		err = errors.Join(err, managers.For(c.Manager).Mover.Depart(ctx, *c))
+		err = errors.Join(err, managers.ManagerOf(c.Manager).Mover.Depart(ctx, *c))
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (source) DumpHooks(h *resources.Host, r records.Record) []hooks.Dump {
 	}}
 	if r.Role == migration.Source {
 		all = append(all, hooks.Dump{Name: hooks.ContainerLog, BeforeCopy: func(ctx context.Context) {
-			managers.For(c.Manager).Mover.AwaitLog(ctx, *c)
+			managers.ManagerOf(c.Manager).Mover.AwaitLog(ctx, *c)
 		}})
 	}
 	return all

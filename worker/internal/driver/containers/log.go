@@ -11,12 +11,12 @@ import (
 )
 
 // Log implements driver.Inspector. A unit removes its container when it stops, and then only the journal is left.
-func (inspector) Log(r records.Record) (foreign.Reader, error) {
+func (inspector) Log(r records.Record) (foreign.ForeignLog, error) {
 	log, c := managerOf(r.Spec).Log, r.Place.Container
 	if log == nil || c == nil {
 		return nil, errs.New(errs.NotFound, "drover cannot read the log of %s", r.Spec.Name).WithNext("%s", r.Spec.WhereOutputIs("its host"))
 	}
-	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.Line) error) error {
+	return func(ctx context.Context, opts workerapi.LogOptions, got func(foreign.ForeignLine) error) error {
 		err := log(c.ID)(ctx, opts, got)
 		if container.IsMissing(err) && r.Service.Unit != "" && len(opts.From) == 0 && !opts.Follow {
 			return foreign.Journal(r.Service.Unit)(ctx, opts, got)

@@ -32,7 +32,7 @@ import (
 // manager only provides the image's layers.
 func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Record, from driver.Stored) error {
 	name, _ := r.Spec.Container()
-	m, own := managers.For(name).Images, filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
+	m, own := managers.ManagerOf(name).Images, filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
 	var disk unix.Statfs_t
 	if unix.Statfs(filepath.Dir(own), &disk) == nil && disk.Type == unix.OVERLAYFS_SUPER_MAGIC { // it takes no whiteouts
 		own = filepath.Join(string(a.Host.KeeperDir(r.Spec.Name)), "layer")

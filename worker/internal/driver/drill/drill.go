@@ -83,7 +83,7 @@ func (a *arrival) Recreate(ctx context.Context, r *records.Record, _ *resources.
 	if err != nil {
 		return err
 	}
-	return errs.Wrap(a.makeHost(keeper, *r, private, joint.From(ctx)), "keep a drill's changes apart from this host's files")
+	return errs.Wrap(a.makeHost(keeper, *r, private, joint.RestoreMemberOf(ctx)), "keep a drill's changes apart from this host's files")
 }
 
 func (a *arrival) Options() engine.Options {

@@ -33,7 +33,7 @@ import (
 // makeHost turns the keeper's mount namespace into a copy-on-write view of this host, for a tree that has no mount
 // namespace of its own. Each file system gets an overlay that takes the writes, and the copies of the volumes are
 // mounted at the paths of the originals, also those of the other members of its set. set may be nil.
-func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set *joint.Member) error {
+func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set *joint.RestoreMember) error {
 	h := a.Host
 	mounted, err := h.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts})
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set
 
 // fillPrivate makes copies of the directories that a hardened service has for itself.
 func (a *arrival) fillPrivate(ctx context.Context, r records.Record, from driver.Stored) (all files.List, err error) {
-	for i, dir := range sandbox.Private {
+	for i, dir := range sandbox.PrivateDirs {
 		if d := (files.Dir{Number: files.Tmp + i, Inside: dir}); from.Has(d.Number) {
 			d.Host = filepath.Join(a.Host.Store.Home(r.Spec.Name), "private", strconv.Itoa(i))
 			all, err = append(all, d), errors.Join(err, os.MkdirAll(d.Host, 0o700))

@@ -42,7 +42,7 @@ type member struct {
 // has a network namespace. dir is where this copy's drill keeps volumes. held are addresses of the host at which any member
 // may listen: DrillRequest.Held, and that of a container's published ports.
 func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workload.Spec, ownNetwork bool, dir string, held []netip.Addr) error {
-	set := joint.From(ctx)
+	set := joint.RestoreMemberOf(ctx)
 	if !ownNetwork {
 		spec.Address, spec.Gateway, spec.Network, spec.Publish = "", "", "", nil
 		if err := address.Isolate(spec); err != nil {
@@ -51,7 +51,7 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 	}
 	prefix, _ := netip.ParsePrefix(was.Address) // it may have none
 	me := member{netns: h.Address(*spec).NetNS(), own: ownNetwork, address: prefix.Addr(), held: held, inside: h.Address(*spec), dir: dir, volumes: was.Volumes, first: new(string), joined: new(string)}
-	all, err := joint.Pool(ctx, set, described, me)
+	all, err := joint.PoolInRestore(ctx, set, described, me)
 	if err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ var all = []driver.Driver{
 	hostmemory.Decorate(process.Driver()),
 }
 
-// For returns a workload's driver. The spec of a removed workload has only a name; it gets the last driver, since any
+// Driver returns a workload's driver. The spec of a removed workload has only a name; it gets the last driver, since any
 // can clean up after it.
-func For(s workload.Spec) driver.Driver {
+func Driver(s workload.Spec) driver.Driver {
 	for _, d := range all {
 		if d.Drives(s) {
 			return d

@@ -96,8 +96,8 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 			}
 			sh := shell(t)
 			s, dir := samples[name](sh), sh("mkdir /srv/"+name+"; echo /srv/"+name)
-			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; For(s).Name != name {
-				t.Errorf("its workload goes to %s", For(s).Name)
+			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; Driver(s).Name != name {
+				t.Errorf("its workload goes to %s", Driver(s).Name)
 			}
 			drivertest.Run(t, d, s)
 		})

@@ -46,7 +46,7 @@ func TestThePodDriverKeepsTheContract(t *testing.T) {
 	s := workload.Spec{
 		Name: "pod", Kind: workload.Adopt, Find: workload.Find{Container: "kube:" + old + ".main"}, FindVolumes: true, Pod: &workload.Pod{Next: next, First: true},
 	}
-	kube := managers.For(workload.Kube).Runner
+	kube := managers.ManagerOf(workload.Kube).Runner
 	source, err := kube.Inspect(t.Context(), old+".main")
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestThePodDriverKeepsTheContract(t *testing.T) {
 		}
 	}
 
-	drivertest.Run(t, For(s), s)
+	drivertest.Run(t, Driver(s), s)
 
 	t.Log("neither a source that has moved nor a replacement that was given up can be rearmed")
 	home := fmt.Sprintf("/var/lib/kubelet/pods/%s/drover", next)

@@ -42,9 +42,9 @@ type (
 
 // FilesOf returns the shared-memory files of the tree whose first process is root. A tree that has made its own mount
 // namespace has none on the host.
-func FilesOf(spec workload.Spec, root int, pids []int) []shmfiles.File {
-	all := shmfiles.Of(spec, pids)
-	if len(all) > 0 && proc.Namespace(root, "mnt") != proc.Namespace(proc.ThisThread, "mnt") && !pidns.Has(root) && !sandbox.Of(root).FitsPlaceholder(pids) {
+func FilesOf(spec workload.Spec, root int, members []int) []shmfiles.File {
+	all := shmfiles.filesOf(spec, members)
+	if len(all) > 0 && proc.Namespace(root, "mnt") != proc.Namespace(proc.ThisThread, "mnt") && !pidns.HasNamespace(root) && !sandbox.SandboxOf(root).FitsPlaceholder(members) {
 		return nil
 	}
 	return all

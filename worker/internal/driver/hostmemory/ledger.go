@@ -88,7 +88,7 @@ func LeftBy(runDir, name string) (left Left, err error) {
 
 // Has reports whether the file at a path is one of l.Files.
 func (l Left) Has(path string) bool {
-	f, there := shmfiles.At(path)
+	f, there := shmfiles.fileAt(path)
 	return there && slices.ContainsFunc(l.Files, func(own shmfiles.File) bool { return own.ID == f.ID })
 }
 
@@ -108,7 +108,7 @@ func sweep(h *resources.Host, name string, killed int) error {
 			err = errors.Join(err, sysv.Remove(s.ID))
 		}
 	}
-	if err = errors.Join(err, shmfiles.Remove(l.Files)); err != nil {
+	if err = errors.Join(err, shmfiles.removeFiles(l.Files)); err != nil {
 		return errs.New(errs.Failed, "remove the shared memory of service %s: %w", name, err)
 	}
 	for _, dir := range l.Dirs {

@@ -28,8 +28,8 @@ func privateDirs(pid int) (all files.List) {
 	if pid == 0 {
 		return nil
 	}
-	s := sandbox.Of(pid)
-	for i, dir := range sandbox.Private {
+	s := sandbox.SandboxOf(pid)
+	for i, dir := range sandbox.PrivateDirs {
 		if s.HasOwn(dir) {
 			all = append(all, files.Dir{Number: files.Tmp + i, Inside: dir, Host: s.Reach(dir)})
 		}

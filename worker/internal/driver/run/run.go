@@ -195,11 +195,11 @@ func (source) External(ctx context.Context, h *resources.Host, r records.Record)
 	for i, v := range r.Place.Mounted() {
 		external = append(external, "mnt["+v.Inside+"]:"+treestate.VolumeKey(i))
 	}
-	mounted, err := hostmounts.Of(r.Spec, r.Pid)
+	mounted, err := hostmounts.HostMountsOf(r.Spec, r.Pid)
 	if err != nil && !resources.GonePid(r.Pid) {
 		return nil, errs.New(errs.KindOf(err), "look at what service %s has mounted: %w", r.Spec.Name, err)
 	}
-	external = append(external, hostmounts.External(mounted)...)
+	external = append(external, hostmounts.ExternalHostMounts(mounted)...)
 	var ns unix.Stat_t // a tree that is gone has none, and is not dumped either
 	if r.Spec.HasOwnNetwork() && unix.Stat(fmt.Sprintf("/proc/%d/ns/net", r.Pid), &ns) == nil {
 		external = append(external, fmt.Sprintf("net[%d]:%s", ns.Ino, treestate.NetKey))

@@ -71,7 +71,7 @@ func (a arrival) RestoreHooks() []hooks.Restore {
 // restoreHostMounts returns the hook that adds the mounts which are not in the images: the host's file systems, and the
 // copies of programs that have come with a migration.
 func restoreHostMounts(h *resources.Host, r records.Record) hooks.Restore {
-	var held hostmounts.Held
+	var held hostmounts.HeldHostMounts
 	return hooks.Restore{
 		Name: hooks.HostMounts,
 		Before: func(context.Context, *engine.RestoreRequest) error {
@@ -79,7 +79,7 @@ func restoreHostMounts(h *resources.Host, r records.Record) hooks.Restore {
 			if err != nil {
 				return err
 			}
-			if held, err = hostmounts.Hold(paths); err != nil || !h.Drill {
+			if held, err = hostmounts.HoldHostMounts(paths); err != nil || !h.Drill {
 				return err
 			}
 			if err = held.ReadOnly(); err != nil {

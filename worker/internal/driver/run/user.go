@@ -43,10 +43,10 @@ func launchOf(ctx context.Context, h *resources.Host, r *records.Record) (l keep
 // resolveUser replaces the names in r's user by their numbers in the tree's root. The numbers are recorded, so that
 // the tree and its files keep them on hosts where the names mean others.
 func resolveUser(ctx context.Context, r *records.Record) error {
-	if !accounts.Named(r.Spec.User) {
+	if !accounts.IsNamed(r.Spec.User) {
 		return nil
 	}
-	a, err := accounts.Resolve(ctx, resources.Rootfs(r.Place.Rooted(r.Spec)), r.Spec.User)
+	a, err := accounts.ResolveUser(ctx, resources.Rootfs(r.Place.Rooted(r.Spec)), r.Spec.User)
 	if err != nil {
 		return err
 	}
@@ -55,6 +55,6 @@ func resolveUser(ctx context.Context, r *records.Record) error {
 		known.Image = r.Spec.Resolved.Image
 	}
 	r.Spec.UserName, r.Spec.User, r.Spec.Resolved = r.Spec.User, a.IDs(), &known
-	_, _, err = keeper.IDs(r.Spec.User)
+	_, _, err = keeper.NumericIDs(r.Spec.User)
 	return err
 }

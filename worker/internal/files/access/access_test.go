@@ -16,7 +16,7 @@ import (
 const books, ann, staff = 872, 1000, 50
 
 // target has the service's user, and a person in the group staff.
-var target = Host{
+var target = accessHost{
 	users:  []user.User{{Name: "root"}, {Name: "books", Uid: books, Gid: books}, {Name: "ann", Uid: ann, Gid: ann}},
 	groups: []user.Group{{Name: "books", Gid: books}, {Name: "staff", Gid: staff, List: []string{"ann"}}},
 }
@@ -44,11 +44,11 @@ func makeDir(t *testing.T, path string, p workerapi.PathAccess) {
 	dir, err := os.Open(path)
 	must(t, err)
 	defer dir.Close()
-	must(t, Apply(dir, p))
+	must(t, ApplyAccess(dir, p))
 }
 
-// openDir returns a directory that every user can reach.
-func openDir(t *testing.T) string {
+// accessOpenDir returns a directory that every user can reach.
+func accessOpenDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "drover-access-") //nolint:usetesting // others cannot reach that of t.TempDir
 	must(t, err)
@@ -77,7 +77,7 @@ func TestAParentThatIsMoreOpenOrShutsTheOwnerOutIsRefused(t *testing.T) {
 		{"it shuts the owner out", open, open, p{Mode: 0o700}, "would keep user 872"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			home := filepath.Join(openDir(t), "home")
+			home := filepath.Join(accessOpenDir(t), "home")
 			volume := filepath.Join(home, "data")
 			makeDir(t, home, c.there)
 			makeDir(t, volume, c.volume)
@@ -95,7 +95,7 @@ func TestAParentThatIsMoreOpenOrShutsTheOwnerOutIsRefused(t *testing.T) {
 }
 
 func TestAClosedDirectoryBehindALinkCounts(t *testing.T) {
-	dir := openDir(t)
+	dir := accessOpenDir(t)
 	makeDir(t, dir+"/closed", workerapi.PathAccess{Mode: 0o700})
 	must(t, os.MkdirAll(dir+"/closed/disk/db", 0o755))
 	must(t, os.Symlink("closed/disk", dir+"/data"))

@@ -91,8 +91,8 @@ func (who person) may(p workerapi.PathAccess, bits uint32) bool {
 	return p.Mode&bits != 0
 }
 
-// Apply gives an open directory these permissions. It removes ACLs that the directory has inherited.
-func Apply(dir *os.File, p workerapi.PathAccess) error {
+// ApplyAccess gives an open directory these permissions. It removes ACLs that the directory has inherited.
+func ApplyAccess(dir *os.File, p workerapi.PathAccess) error {
 	fd := int(dir.Fd())
 	set := func(name string, value []byte) error {
 		if len(value) == 0 {

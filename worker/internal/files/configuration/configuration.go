@@ -15,19 +15,19 @@ import (
 
 // Limits of what is read on each host.
 const (
-	mostFiles = 2000
-	mostBytes = 1 << 20 // of a file
+	maxConfigFiles = 2000
+	maxConfigBytes = 1 << 20 // of a file
 )
 
-// Host reads one host's files.
-type Host struct {
+// ConfigHost reads one host's files.
+type ConfigHost struct {
 	Root string // prefix of every path; "" except in tests
 	// Moves reports whether a path is in one of the workload's volumes.
 	Moves func(path string) bool
 }
 
-// Program says what a workload runs.
-type Program struct {
+// ConfigProgram says what a workload runs.
+type ConfigProgram struct {
 	Names []string // of its unit and its programs
 	Args  []string // paths on its command lines
 }
@@ -36,7 +36,7 @@ type Program struct {
 var divided = []string{"/etc/postgresql", "/etc/php"}
 
 // own returns what in /etc has one of the names, and the paths among args that are elsewhere.
-func (h Host) own(names, args []string) (own []string) {
+func (h ConfigHost) own(names, args []string) (own []string) {
 	entries, _ := os.ReadDir(h.Root + "/etc") // a host without it has no configuration
 	for _, e := range entries {
 		name, isFile := strings.CutSuffix(e.Name(), ".conf")
@@ -61,7 +61,7 @@ func beginsWithWord(name, word string) bool {
 }
 
 // ignores reports whether a path is no setting to look at: it is outside /etc, describes the host, or moves.
-func (h Host) ignores(at string) bool {
+func (h ConfigHost) ignores(at string) bool {
 	return !strings.HasPrefix(at, "/etc/") || path.Clean(at) != at || volumes.MayReplace(at) != nil || h.Moves(at)
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // settings yields the lines of the files at roots that are in force, without their comments.
-func (h Host) settings(roots []string) iter.Seq[string] {
+func (h ConfigHost) settings(roots []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, file := range h.inForce(roots) {
 			text, _ := os.ReadFile(file) // what cannot be read names nothing
@@ -23,8 +23,8 @@ func (h Host) settings(roots []string) iter.Seq[string] {
 }
 
 // inForce lists the files at roots, except leftovers and those that are only available to be enabled.
-func (h Host) inForce(roots []string) (files []string) {
-	left := mostFiles
+func (h ConfigHost) inForce(roots []string) (files []string) {
+	left := maxConfigFiles
 	for _, root := range roots {
 		_ = filepath.WalkDir(h.Root+root, func(at string, d fs.DirEntry, err error) error {
 			if left--; err != nil || left < 0 {
@@ -33,7 +33,7 @@ func (h Host) inForce(roots []string) (files []string) {
 			if d.IsDir() && (strings.HasSuffix(at, "-available") || leftovers.MatchString(d.Name())) {
 				return fs.SkipDir
 			}
-			if info, err := os.Stat(at); err == nil && info.Mode().IsRegular() && info.Size() <= mostBytes && !leftovers.MatchString(d.Name()) {
+			if info, err := os.Stat(at); err == nil && info.Mode().IsRegular() && info.Size() <= maxConfigBytes && !leftovers.MatchString(d.Name()) {
 				files = append(files, at)
 			}
 			return nil

@@ -12,7 +12,7 @@ var endpoint = regexp.MustCompile(`(?:^|[^\w.-])((?:127(?:\.\d{1,3}){3}|localhos
 
 // Endpoints returns the ports on loopback and the Unix sockets that a program's configuration names outside comments,
 // or that occur in words, such as its arguments and variables. It may connect to those, or listen there.
-func (h Host) Endpoints(p Program, words []string) (all []string) {
+func (h ConfigHost) Endpoints(p ConfigProgram, words []string) (all []string) {
 	for _, word := range words {
 		all = append(all, endpointsIn(word)...)
 	}
@@ -24,7 +24,7 @@ func (h Host) Endpoints(p Program, words []string) (all []string) {
 
 // Words returns the names and IP addresses in the same places as Endpoints, among other words. A name with dots is also
 // there up to its first dot.
-func (h Host) Words(p Program, texts []string) map[string]bool {
+func (h ConfigHost) Words(p ConfigProgram, texts []string) map[string]bool {
 	all := map[string]bool{}
 	lines := slices.AppendSeq(slices.Clone(texts), h.settings(slices.DeleteFunc(h.own(p.Names, p.Args), h.ignores)))
 	isSeparator := func(r rune) bool {

@@ -18,18 +18,18 @@ func TestSettingsNameLocalEndpoints(t *testing.T) {
 		"; listen = 127.0.0.1:9000":                              "",
 		"10.127.0.0.1:80 notlocalhost:80 10.0.0.1:80 /a.sockets": "",
 	} {
-		h := hostWith(t, "echo '"+text+"' > site; mkdir sites-available; echo localhost:1 | tee site.bak > sites-available/off")
-		if got := strings.Join(h.Endpoints(Program{Names: []string{"web.service"}}, nil), " "); got != want {
+		h := configurationHostWith(t, "echo '"+text+"' > site; mkdir sites-available; echo localhost:1 | tee site.bak > sites-available/off")
+		if got := strings.Join(h.Endpoints(ConfigProgram{Names: []string{"web.service"}}, nil), " "); got != want {
 			t.Errorf("%s names %q, not %q", text, got, want)
 		}
 	}
-	if got := hostWith(t, "").Endpoints(Program{}, []string{"app\x00--cache\x00127.0.0.1:6379\x00"}); len(got) != 1 {
+	if got := configurationHostWith(t, "").Endpoints(ConfigProgram{}, []string{"app\x00--cache\x00127.0.0.1:6379\x00"}); len(got) != 1 {
 		t.Errorf("a command line names %q", got)
 	}
 }
 
-// hostWith runs a script in the directory /etc/web of a new host.
-func hostWith(t *testing.T, script string) Host {
+// configurationHostWith runs a script in the directory /etc/web of a new host.
+func configurationHostWith(t *testing.T, script string) ConfigHost {
 	t.Helper()
 	root := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", "mkdir -p etc/web; cd etc/web; "+script)
@@ -37,5 +37,5 @@ func hostWith(t *testing.T, script string) Host {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return Host{Root: root, Moves: func(path string) bool { return path == "/etc/web/volume" }}
+	return ConfigHost{Root: root, Moves: func(path string) bool { return path == "/etc/web/volume" }}
 }

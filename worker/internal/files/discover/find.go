@@ -13,8 +13,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Tree describes what a tree uses outside its volumes. Paths are absolute and have no symbolic links.
-type Tree struct {
+// SearchedTree describes what a tree uses outside its volumes. Paths are absolute and have no symbolic links.
+type SearchedTree struct {
 	Names    []string // of the workload and its unit
 	Programs []string
 	Users    []int
@@ -31,8 +31,8 @@ type Tree struct {
 	PidFile  string   // that its unit names
 }
 
-// Host is where a tree runs.
-type Host struct {
+// SearchedHost is where a tree runs.
+type SearchedHost struct {
 	Root string // prefix of every path; "" except in tests
 	// Owner returns a file's uid, or -1 if it is missing. nil asks the kernel.
 	Owner func(file string) int
@@ -44,42 +44,42 @@ type Host struct {
 	Obstacles func(ctx context.Context, dirs []string) ([]string, error)
 }
 
-// Dir is a directory, and why it is taken or not.
-type Dir struct {
+// FoundDir is a directory, and why it is taken or not.
+type FoundDir struct {
 	Path string
 	Why  string
 }
 
-// Result is what a search has found.
-type Result struct {
-	Taken []Dir
+// Discovery is what a search has found.
+type Discovery struct {
+	Taken []FoundDir
 	// Blocked are directories that the tree cannot do without, and that cannot leave the host.
-	Blocked []Dir
+	Blocked []FoundDir
 }
 
-// search is one run of Find.
+// search is one run of Discover.
 type search struct {
-	Tree
-	Host
-	Result
+	SearchedTree
+	SearchedHost
+	Discovery
 }
 
-// Find returns the directories that belong to the tree. A tree that keeps no files outside its volumes has none.
-func Find(ctx context.Context, t Tree, h Host) (Result, error) {
-	s := &search{Tree: t, Host: h}
+// Discover returns the directories that belong to the tree. A tree that keeps no files outside its volumes has none.
+func Discover(ctx context.Context, t SearchedTree, h SearchedHost) (Discovery, error) {
+	s := &search{SearchedTree: t, SearchedHost: h}
 	s.addState()
 	lasts := func(dir string) bool { return !mounts.Below("/run", dir) && s.isDir(dir) }
-	if slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), lasts) {
+	if slices.ContainsFunc(slices.Concat(DiscoveredPaths(s.Taken), s.Kept), lasts) {
 		s.addSurroundings()
 	}
 	if err := s.dropObstructed(ctx); err != nil {
-		return Result{}, err
+		return Discovery{}, err
 	}
 	if err := s.addSingleFiles(ctx); err != nil {
-		return Result{}, err
+		return Discovery{}, err
 	}
-	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
-	return s.Result, nil
+	slices.SortFunc(s.Taken, func(a, b FoundDir) int { return strings.Compare(a.Path, b.Path) })
+	return s.Discovery, nil
 }
 
 // dropObstructed gives up the directories that others use too. A copy will do for those, unless the tree is writing there
@@ -88,18 +88,18 @@ func (s *search) dropObstructed(ctx context.Context) error {
 	if len(s.Taken) == 0 {
 		return nil
 	}
-	obstacles, err := s.Obstacles(ctx, Paths(s.Taken))
+	obstacles, err := s.Obstacles(ctx, DiscoveredPaths(s.Taken))
 	if err != nil {
 		return err
 	}
-	var free []Dir
+	var free []FoundDir
 	for i, d := range s.Taken {
 		isWritten := slices.ContainsFunc(s.Filled, func(file string) bool { return mounts.Below(d.Path, file) })
 		switch {
 		case obstacles[i] == "":
 			free = append(free, d)
 		case isWritten, s.clusterOf(d.Path) != "", mounts.Below("/run", d.Path):
-			s.Blocked = append(s.Blocked, Dir{d.Path, obstacles[i]})
+			s.Blocked = append(s.Blocked, FoundDir{d.Path, obstacles[i]})
 		}
 	}
 	s.Taken = free
@@ -174,7 +174,7 @@ func (s *search) addSurroundings() {
 		}
 		for _, parent := range conventional {
 			dir := path.Join(parent, path.Base(d.Path))
-			hasPart := slices.ContainsFunc(s.Taken, func(part Dir) bool { return mounts.Below(dir, part.Path) })
+			hasPart := slices.ContainsFunc(s.Taken, func(part FoundDir) bool { return mounts.Below(dir, part.Path) })
 			if hasPart || s.holdsCluster(dir) || s.holdsVolume(dir) || slices.Contains(divided, dir) {
 				continue
 			}
@@ -237,8 +237,8 @@ func (s *search) isOwn(dir string) bool {
 func (s *search) add(dir, why string) {
 	hasRoom := len(s.Taken)+len(s.Kept) < workload.MostFound
 	if hasRoom && workload.MayHoldData(dir) && !s.holdsVolume(dir) && s.Local(dir) && s.isDir(dir) {
-		s.Taken = slices.DeleteFunc(s.Taken, func(d Dir) bool { return mounts.Below(dir, d.Path) })
-		s.Taken = append(s.Taken, Dir{dir, why})
+		s.Taken = slices.DeleteFunc(s.Taken, func(d FoundDir) bool { return mounts.Below(dir, d.Path) })
+		s.Taken = append(s.Taken, FoundDir{dir, why})
 	}
 }
 
@@ -265,7 +265,7 @@ func (s *search) clusterOf(dir string) string {
 // holdsCluster reports whether a directory is where Debian keeps all of a host's PostgreSQL clusters, or lies above a
 // cluster that moves with the tree.
 func (s *search) holdsCluster(dir string) bool {
-	return dir == "/var/lib/postgresql" || slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), func(d string) bool {
+	return dir == "/var/lib/postgresql" || slices.ContainsFunc(slices.Concat(DiscoveredPaths(s.Taken), s.Kept), func(d string) bool {
 		return d != dir && mounts.Below(dir, d) && s.clusterOf(d) == d
 	})
 }
@@ -279,15 +279,15 @@ func isGeneral(dir string) bool {
 		below([]string{"/dev", "/etc", "/proc", "/sys", "/usr"}, dir) && !mounts.Below("/usr/local", dir)
 }
 
-// Paths returns the paths of the directories.
-func Paths(dirs []Dir) (all []string) {
+// DiscoveredPaths returns the paths of the directories.
+func DiscoveredPaths(dirs []FoundDir) (all []string) {
 	for _, d := range dirs {
 		all = append(all, d.Path)
 	}
 	return all
 }
 
-func within(dirs []Dir, file string) bool { return below(Paths(dirs), file) }
+func within(dirs []FoundDir, file string) bool { return below(DiscoveredPaths(dirs), file) }
 
 func below(dirs []string, file string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, file) })

@@ -99,11 +99,11 @@ func TestTheDirectoriesOfATreesDataBecomeVolumes(t *testing.T) {
 	for _, c := range findCases {
 		t.Run(c.name, func(t *testing.T) {
 			owners := map[string]int{}
-			r, err := Find(t.Context(), Tree{
+			r, err := Discover(t.Context(), SearchedTree{
 				Programs: list(c.program), Users: []int{70}, Writes: list(c.writes), Filled: list(c.writes), Sockets: list(c.sockets),
 				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept), Kept: list(c.kept),
 				Changed: list(c.changed),
-			}, Host{
+			}, SearchedHost{
 				Root:  rootWith(t, c.files, owners),
 				Owner: func(file string) int { return owners[file] },
 				Local: func(dir string) bool { return !below(list(c.remote), dir) },
@@ -115,7 +115,7 @@ func TestTheDirectoriesOfATreesDataBecomeVolumes(t *testing.T) {
 					return why, nil
 				},
 			})
-			if err != nil || !slices.Equal(Paths(r.Taken), list(c.taken)) || !slices.Equal(Paths(r.Blocked), list(c.blocked)) {
+			if err != nil || !slices.Equal(DiscoveredPaths(r.Taken), list(c.taken)) || !slices.Equal(DiscoveredPaths(r.Blocked), list(c.blocked)) {
 				t.Errorf("found %+v, %v", r, err)
 			}
 		})

@@ -28,11 +28,11 @@ func IsHosts(file string) bool {
 // addSingleFiles takes the single files that the tree writes next to those of other programs, and its pid files in /run. A
 // file that other programs use too stays, and is compared with the target's version instead.
 func (s *search) addSingleFiles(ctx context.Context) error {
-	var all []Dir
+	var all []FoundDir
 	note := func(file, why string) {
 		standsAlone := isGeneral(path.Dir(file)) && workload.MayHoldData(file) && !IsHosts(file)
 		if standsAlone && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
-			all = append(all, Dir{file, why})
+			all = append(all, FoundDir{file, why})
 		}
 	}
 	for _, file := range s.Writes {
@@ -44,7 +44,7 @@ func (s *search) addSingleFiles(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	obstacles, err := s.Obstacles(ctx, Paths(all))
+	obstacles, err := s.Obstacles(ctx, DiscoveredPaths(all))
 	for i, why := range obstacles {
 		if why == "" && len(s.Taken)+len(s.Kept) < workload.MostFound {
 			s.Taken = append(s.Taken, all[i])

@@ -11,7 +11,7 @@ import (
 )
 
 // PlanAdjustments adds the changes that give the host's own packages' files the attributes that another host's have.
-func (m *Merge) PlanAdjustments(p *Plan, all []inventory.Adjustment) {
+func (m *Merge) PlanAdjustments(p *installPlan, all []inventory.Adjustment) {
 	for _, theirs := range all {
 		at := string(theirs.Path)
 		_, isPackages := m.Packages.At(at)
@@ -36,7 +36,7 @@ func (m *Merge) PlanAdjustments(p *Plan, all []inventory.Adjustment) {
 			to.Extended[name] = bytes.Clone(value)
 		}
 		if m.Owners.translate(&to); !sameAttributes(has, &to) {
-			p.Changes = append(p.Changes, Change{Do: Adjust, Path: theirs.Path, Had: true, to: &to})
+			p.Changes = append(p.Changes, installChange{Do: adjust, Path: theirs.Path, Had: true, to: &to})
 		}
 	}
 }

@@ -16,19 +16,19 @@ import (
 	"drover/worker/internal/files/mirror"
 )
 
-// Action is what a Change does.
-type Action string
+// installAction is what a installChange does.
+type installAction string
 
 const (
-	Put     Action = "put" // a file, link or node
-	MakeDir Action = "make"
-	Adjust  Action = "adjust" // the attributes of what the host has
-	Remove  Action = "remove" // a file, or an empty directory
+	put     installAction = "put" // a file, link or node
+	makeDir installAction = "make"
+	adjust  installAction = "adjust" // the attributes of what the host has
+	remove  installAction = "remove" // a file, or an empty directory
 )
 
-// Change is one step of a Plan. A Journal stores it.
-type Change struct {
-	Do   Action         `json:"do"`
+// installChange is one step of a installPlan. A Journal stores it.
+type installChange struct {
+	Do   installAction  `json:"do"`
 	Path inventory.Path `json:"path"`
 	// Had says that the host has something there. IsOwn says that this exists nowhere else, as far as is known.
 	Had   bool `json:"had,omitempty"`
@@ -144,18 +144,18 @@ func (p place) remove(file string) error {
 }
 
 // Apply makes changes without a journal, as in a view that is thrown away.
-func (m *Merge) Apply(ctx context.Context, changes []Change) error {
+func (m *Merge) Apply(ctx context.Context, changes []installChange) error {
 	host := place(m.Root)
 	first := map[[2]uint64]string{} // the host's path of each of the copy's files that has several names
 	for _, c := range changes {
 		file := string(c.Path)
 		var err error
 		switch c.Do {
-		case Remove:
+		case remove:
 			err = host.remove(file)
-		case MakeDir:
+		case makeDir:
 			err = host.makeDir(file)
-		case Put:
+		case put:
 			err = m.put(ctx, c, first)
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -163,7 +163,7 @@ func (m *Merge) Apply(ctx context.Context, changes []Change) error {
 		}
 	}
 	for _, c := range slices.Backward(changes) { // a directory stays private until all is in it
-		if c.Do != MakeDir && c.Do != Adjust {
+		if c.Do != makeDir && c.Do != adjust {
 			continue
 		}
 		if err := host.at(string(c.Path), c.to.DressAt); err != nil {
@@ -173,7 +173,7 @@ func (m *Merge) Apply(ctx context.Context, changes []Change) error {
 	return nil
 }
 
-func (m *Merge) put(ctx context.Context, c Change, first map[[2]uint64]string) error {
+func (m *Merge) put(ctx context.Context, c installChange, first map[[2]uint64]string) error {
 	host := place(m.Root)
 	if st := statOf(m.Copy + c.from); st != nil && st.Nlink > 1 {
 		id := [2]uint64{st.Dev, st.Ino}
@@ -185,7 +185,7 @@ func (m *Merge) put(ctx context.Context, c Change, first map[[2]uint64]string) e
 	return host.copyFrom(ctx, place(m.Copy), c.from, string(c.Path), c.to, c.content)
 }
 
-func failed(c Change, err error) error {
+func failed(c installChange, err error) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return errs.New(errs.Refused, "write %s: %w", c.Path, err).WithNext("free some space on that disk, or choose another target")
 	}

@@ -18,15 +18,15 @@ import (
 	"drover/worker/internal/files/mirror"
 )
 
-// Journal is a directory that has the changes which can still be undone, and the files that they have replaced. One
+// installJournal is a directory that has the changes which can still be undone, and the files that they have replaced. One
 // goroutine at a time may use it.
-type Journal struct {
+type installJournal struct {
 	Dir          string
 	Root         string // prefix of the host's paths
 	IsMountPoint MountPoints
 }
 
-// The entries of a Journal. Its directories have each file at its whole path.
+// The entries of a installJournal. Its directories have each file at its whole path.
 const (
 	changesFile = "/changes" // a line of JSON for each
 	ownDir      = "/own"     // replaced files that exist nowhere else
@@ -34,7 +34,7 @@ const (
 )
 
 // Apply makes changes. Before the first, all that is needed to undo them is on the disk.
-func (j Journal) Apply(ctx context.Context, m *Merge, changes []Change) error {
+func (j installJournal) Apply(ctx context.Context, m *Merge, changes []installChange) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (j Journal) Apply(ctx context.Context, m *Merge, changes []Change) error {
 	}
 	lines, hasSaved := []byte("\n"), false // a crash may have cut the last line short
 	for _, c := range changes {
-		if c.Do == Put || c.Do == Adjust {
+		if c.Do == put || c.Do == adjust {
 			c.Modified = c.to.Mtime
 		}
 		if c.Had {
@@ -71,14 +71,14 @@ func (j Journal) Apply(ctx context.Context, m *Merge, changes []Change) error {
 }
 
 // save keeps what a change replaces, unless an earlier change has kept that path. It reports whether it has saved a file.
-func (j Journal) save(ctx context.Context, c *Change) (saved bool, err error) {
+func (j installJournal) save(ctx context.Context, c *installChange) (saved bool, err error) {
 	file := string(c.Path)
 	st := statOf(j.Root + file)
 	switch {
 	case st == nil:
 		c.Had = false
 		return false, nil
-	case isDir(st), c.Do == Adjust:
+	case isDir(st), c.Do == adjust:
 		c.Was, err = mirror.AttributesAt(unix.AT_FDCWD, j.Root+file, st)
 		return false, err
 	case j.savedAt(file) != "":
@@ -92,7 +92,7 @@ func (j Journal) save(ctx context.Context, c *Change) (saved bool, err error) {
 }
 
 // keep gives a directory the host's file at its whole path.
-func (j Journal) keep(ctx context.Context, dir, file string) error {
+func (j installJournal) keep(ctx context.Context, dir, file string) error {
 	if err := os.MkdirAll(dir+path.Dir(file), 0o700); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (j Journal) keep(ctx context.Context, dir, file string) error {
 }
 
 // savedAt returns the directory that has what the host had at a path, or "".
-func (j Journal) savedAt(file string) place {
+func (j installJournal) savedAt(file string) place {
 	for _, dir := range []string{ownDir, knownDir} {
 		if st := statOf(j.Dir + dir + file); st != nil && !isDir(st) {
 			return place(j.Dir + dir)
@@ -112,7 +112,7 @@ func (j Journal) savedAt(file string) place {
 	return ""
 }
 
-func (j Journal) append(lines []byte) error {
+func (j installJournal) append(lines []byte) error {
 	f, err := os.OpenFile(j.Dir+changesFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -123,10 +123,10 @@ func (j Journal) append(lines []byte) error {
 }
 
 // Changes returns the changes that can be undone, in order.
-func (j Journal) Changes() (all []Change, _ error) {
+func (j installJournal) Changes() (all []installChange, _ error) {
 	text, err := os.ReadFile(j.Dir + changesFile)
 	for line := range bytes.Lines(text) {
-		var c Change
+		var c installChange
 		if json.Unmarshal(line, &c) == nil { // else a crash has cut it short, before it was made
 			all = append(all, c)
 		}
@@ -135,7 +135,7 @@ func (j Journal) Changes() (all []Change, _ error) {
 }
 
 // Sync flushes the disks on which changes were made.
-func (j Journal) Sync() error {
+func (j installJournal) Sync() error {
 	all, err := j.Changes()
 	dirs, devices := map[string]bool{}, map[uint64]bool{}
 	for _, c := range all {
@@ -163,7 +163,7 @@ func syncDisk(dir string) error {
 
 // Keep makes the changes final. If they have replaced files that exist nowhere else, those go to the new directory aside,
 // which is on the journal's disk.
-func (j Journal) Keep(aside string) error {
+func (j installJournal) Keep(aside string) error {
 	if err := j.Sync(); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (j Journal) Keep(aside string) error {
 }
 
 // Undo takes the changes back. Files that were written since they came go to the directory aside. It can be repeated.
-func (j Journal) Undo(ctx context.Context, aside string) error {
+func (j installJournal) Undo(ctx context.Context, aside string) error {
 	all, err := j.Changes()
 	if err != nil {
 		return err
@@ -209,12 +209,12 @@ func (j Journal) Undo(ctx context.Context, aside string) error {
 }
 
 // undo gives a path what it had before its first change. modified is the mtime of the last file that was put there.
-func (j Journal) undo(ctx context.Context, c Change, modified int64, aside string) error {
+func (j installJournal) undo(ctx context.Context, c installChange, modified int64, aside string) error {
 	host, file := place(j.Root), string(c.Path)
 	saved, now := j.savedAt(file), statOf(j.Root+file)
 	if c.Was != nil && c.Was.Mode&unix.S_IFMT != unix.S_IFDIR { // a file that was adjusted
 		if saved != "" { // a later pass has replaced it
-			if err := j.undo(ctx, Change{Path: c.Path, Had: true}, modified, aside); err != nil {
+			if err := j.undo(ctx, installChange{Path: c.Path, Had: true}, modified, aside); err != nil {
 				return err
 			}
 		}

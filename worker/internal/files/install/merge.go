@@ -11,27 +11,27 @@ import (
 	"drover/worker/internal/host/dpkg"
 )
 
-// Mode says how far a part of the copy prevails over the host's own files.
-type Mode int
+// installMode says how far a part of the copy prevails over the host's own files.
+type installMode int
 
 const (
-	// Add brings only the files that the host lacks.
-	Add Mode = iota + 1
-	// Match is for a part that the host seems to have. It is Add, but gives equal files the copy's times.
-	Match
-	// Replace also replaces those that differ.
-	Replace
-	// Exact also removes the host's other local files, and undoes its edits of packages' settings.
-	Exact
+	// add brings only the files that the host lacks.
+	add installMode = iota + 1
+	// match is for a part that the host seems to have. It is add, but gives equal files the copy's times.
+	match
+	// replace also replaces those that differ.
+	replace
+	// exact also removes the host's other local files, and undoes its edits of packages' settings.
+	exact
 )
 
 // replaces reports whether a mode changes what the host has.
-func (m Mode) replaces() bool { return m >= Replace }
+func (m installMode) replaces() bool { return m >= replace }
 
-// Part is a file or directory of the copy.
-type Part struct {
+// installPart is a file or directory of the copy.
+type installPart struct {
 	Path string
-	Mode Mode
+	Mode installMode
 	// Except is neither in the copy, nor changed on the host.
 	Except inventory.Paths
 	// Shipped are the settings in it that are as a package has installed them. Removed are those that were deleted.
@@ -57,7 +57,7 @@ type Merge struct {
 	Copy     string // the directory
 	Root     string // prefix of the host's paths
 	Packages dpkg.Files
-	Owners   Owners
+	Owners   installOwners
 	// Untouchable are paths of the host that stay as they are, such as volumes.
 	Untouchable  inventory.Paths
 	IsMountPoint MountPoints
@@ -69,7 +69,7 @@ type Merge struct {
 	linked       map[uint64]map[string]bool // the names of the copy's files that have several, by inode
 }
 
-// WithOtherNames adds the other names that Plan has seen for some of the copy's files.
+// WithOtherNames adds the other names that installPlan has seen for some of the copy's files.
 func (m *Merge) WithOtherNames(paths []string) []string {
 	for _, at := range paths {
 		if len(m.linked) == 0 {

@@ -9,15 +9,15 @@ import (
 	"drover/worker/internal/files/mirror"
 )
 
-// Names are the names of a host's users and groups, by their numbers.
-type Names struct {
+// installNames are the names of a host's users and groups, by their numbers.
+type installNames struct {
 	Users  map[int]string `json:"users,omitempty"`
 	Groups map[int]string `json:"groups,omitempty"`
 }
 
-// ReadNames reads the names in a host's own files. A directory service gives all hosts the same numbers.
-func ReadNames(root string) Names {
-	n := Names{Users: map[int]string{}, Groups: map[int]string{}}
+// readNames reads the names in a host's own files. A directory service gives all hosts the same numbers.
+func readNames(root string) installNames {
+	n := installNames{Users: map[int]string{}, Groups: map[int]string{}}
 	users, _ := user.ParsePasswdFile(root + "/etc/passwd") // a host without the files has no names
 	groups, _ := user.ParseGroupFile(root + "/etc/group")
 	for _, u := range slices.Backward(users) {
@@ -29,13 +29,13 @@ func ReadNames(root string) Names {
 	return n
 }
 
-// Owners has the numbers that differ between two hosts. The zero value keeps all.
-type Owners struct{ users, groups map[int]int }
+// installOwners has the numbers that differ between two hosts. The zero value keeps all.
+type installOwners struct{ users, groups map[int]int }
 
-// OwnersFor returns how the owners of another host's files are numbered here. A name that this host knows gets its
+// ownersFor returns how the owners of another host's files are numbered here. A name that this host knows gets its
 // number here. Any other keeps its number, unless that is somebody else's: root then gets the file.
-func OwnersFor(theirs, ours Names) Owners {
-	return Owners{renumbered(theirs.Users, ours.Users), renumbered(theirs.Groups, ours.Groups)}
+func ownersFor(theirs, ours installNames) installOwners {
+	return installOwners{renumbered(theirs.Users, ours.Users), renumbered(theirs.Groups, ours.Groups)}
 }
 
 func renumbered(theirs, ours map[int]string) map[int]int {
@@ -61,7 +61,7 @@ func numberIn(to map[int]int, id int) int {
 }
 
 // translate changes the owner, the group and the ACLs of a file to this host's numbers.
-func (o Owners) translate(a *mirror.Attributes) {
+func (o installOwners) translate(a *mirror.Attributes) {
 	const setIDs = 0o6000
 	uid, gid := numberIn(o.users, a.UID), numberIn(o.groups, a.GID)
 	if uid == 0 && a.UID != 0 || gid == 0 && a.GID != 0 {

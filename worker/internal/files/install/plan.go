@@ -17,9 +17,9 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Plan is what a Merge would do.
-type Plan struct {
-	Changes []Change
+// installPlan is what a Merge would do.
+type installPlan struct {
+	Changes []installChange
 	// Kept are the host's files that differ from the copy's, and stay.
 	Kept []string
 }
@@ -27,16 +27,16 @@ type Plan struct {
 // planner compares one part.
 type planner struct {
 	*Merge
-	Part
+	installPart
 	ctx  context.Context
-	plan *Plan
+	plan *installPlan
 	// parent is the directory that has the part on the host, without links.
 	parent string
 }
 
 // Plan adds the changes that a part needs to p. If only is not nil, just those paths of it are compared, in order.
-func (m *Merge) Plan(ctx context.Context, p *Plan, part Part, only []string) error {
-	w := planner{Merge: m, Part: part, ctx: ctx, plan: p, parent: path.Dir(part.Path)}
+func (m *Merge) Plan(ctx context.Context, p *installPlan, part installPart, only []string) error {
+	w := planner{Merge: m, installPart: part, ctx: ctx, plan: p, parent: path.Dir(part.Path)}
 	if m.Root == "" {
 		if err := owned.Reachable(w.parent); err != nil {
 			return err
@@ -61,8 +61,8 @@ func (m *Merge) Plan(ctx context.Context, p *Plan, part Part, only []string) err
 		if m.brought == nil {
 			m.brought, m.broughtTimes = map[string]bool{}, map[string]int64{}
 		}
-		if c.Do != Adjust {
-			m.brought[c.from] = c.Do != Remove
+		if c.Do != adjust {
+			m.brought[c.from] = c.Do != remove
 		}
 		if c.to != nil {
 			m.broughtTimes[c.from] = c.to.Mtime
@@ -111,7 +111,7 @@ func (w *planner) addParents(dir, onHost string) error {
 		return nil
 	}
 	a, err := w.attributes(dir, st)
-	w.plan.Changes = append(w.plan.Changes, Change{Do: MakeDir, Path: inventory.Path(onHost), from: dir, to: a})
+	w.plan.Changes = append(w.plan.Changes, installChange{Do: makeDir, Path: inventory.Path(onHost), from: dir, to: a})
 	return err
 }
 
@@ -157,7 +157,7 @@ func (w *planner) comparePair(p pair, deep bool) error {
 	case inventory.IsGrant(p.at) && !w.IsReplacement, w.isLinkToVolume(p):
 		return nil
 	case p.theirs == nil:
-		_, err := w.planAbsence(p, w.mode(p) == Exact)
+		_, err := w.planAbsence(p, w.mode(p) == exact)
 		return err
 	case p.ours != nil && isDir(p.theirs) != isDir(p.ours):
 		return w.planOtherKind(p)
@@ -167,8 +167,8 @@ func (w *planner) comparePair(p pair, deep bool) error {
 	return w.planFile(p)
 }
 
-func (w *planner) add(do Action, p pair, to *mirror.Attributes) *Change {
-	c := Change{Do: do, Path: inventory.Path(p.onHost), from: p.at, to: to}
+func (w *planner) add(do installAction, p pair, to *mirror.Attributes) *installChange {
+	c := installChange{Do: do, Path: inventory.Path(p.onHost), from: p.at, to: to}
 	if p.ours != nil {
 		c.Had = true
 		c.IsOwn = !w.IsKnown && !w.brought[p.at] && !isDir(p.ours) && !w.isShipped(p)
@@ -221,7 +221,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 		_, isPackages := w.packaged(p)
 		isGone = w.Removed.Has(p.at) && w.Mode.replaces() || removes && !isPackages && !w.isShipped(p) && !w.isEdited(p)
 		if isGone = isGone && !w.IsMountPoint.has(p.onHost); isGone {
-			w.add(Remove, p, nil)
+			w.add(remove, p, nil)
 		}
 		return isGone, nil
 	case !removes && !w.Removed.IsAbove(p.at):
@@ -243,7 +243,7 @@ func (w *planner) planAbsence(p pair, removes bool) (isGone bool, _ error) {
 		isGone = isGone && gone
 	}
 	if isGone && err == nil {
-		w.add(Remove, p, nil)
+		w.add(remove, p, nil)
 	}
 	return isGone, err
 }
@@ -270,14 +270,14 @@ func (w *planner) planDirectory(p pair, deep bool) error {
 		return err
 	}
 	if p.ours == nil {
-		w.add(MakeDir, p, to)
+		w.add(makeDir, p, to)
 	} else if w.mode(p).replaces() && !inventory.IsShared(p.at) {
 		has, err := mirror.AttributesAt(unix.AT_FDCWD, w.Root+p.onHost, p.ours)
 		if err != nil {
 			return err
 		}
 		if !sameAttributes(has, to) {
-			w.add(Adjust, p, to)
+			w.add(adjust, p, to)
 		}
 	}
 	if !deep {
@@ -302,15 +302,15 @@ func (w *planner) planFile(p pair) error {
 	isShipped, mode := w.Shipped.Has(p.at), w.mode(p)
 	if p.ours == nil {
 		_, isInstalled := w.Packages.At(p.onHost)
-		if !isShipped || isInstalled && mode == Exact { // else it is for its package to bring
-			w.add(Put, p, to)
+		if !isShipped || isInstalled && mode == exact { // else it is for its package to bring
+			w.add(put, p, to)
 		}
 		return nil
 	}
 	if w.Packages.IsEmpty() && inventory.IsPackageArea(p.onHost) {
 		return nil
 	}
-	if isShipped && (mode != Exact || w.isShipped(p)) {
+	if isShipped && (mode != exact || w.isShipped(p)) {
 		return nil
 	}
 	if inventory.IsKeyList(p.at) && p.ours.Mode&unix.S_IFMT == unix.S_IFREG && p.theirs.Mode&unix.S_IFMT == unix.S_IFREG {
@@ -320,13 +320,13 @@ func (w *planner) planFile(p pair) error {
 	case err != nil:
 		return err
 	case isEqual:
-		if mode != Add && p.ours.Mtim != p.theirs.Mtim && !w.isShipped(p) { // so that the hosts' sums agree from now on
-			w.add(Adjust, p, to)
+		if mode != add && p.ours.Mtim != p.theirs.Mtim && !w.isShipped(p) { // so that the hosts' sums agree from now on
+			w.add(adjust, p, to)
 		}
 	case !w.mayReplace(p, mode):
 		w.plan.Kept = append(w.plan.Kept, p.onHost)
 	default:
-		w.add(Put, p, to)
+		w.add(put, p, to)
 	}
 	return nil
 }
@@ -349,7 +349,7 @@ func (w *planner) planKeys(p pair, to *mirror.Attributes) error {
 		}
 	}
 	if len(lines) > had {
-		c := w.add(Put, p, to)
+		c := w.add(put, p, to)
 		c.content, c.IsOwn = append(bytes.Join(lines, []byte("\n")), '\n'), false
 	}
 	return nil

@@ -13,22 +13,22 @@ import (
 // isLinkToVolume reports whether the host has a link at a path by which a service may reach its data. Whatever took its place
 // would be taken for that data.
 func (w *planner) isLinkToVolume(p pair) bool {
-	if p.ours == nil || p.ours.Mode&unix.S_IFMT != unix.S_IFLNK || !LeadsTo(w.Root, p.onHost, w.Untouchable) {
+	if p.ours == nil || p.ours.Mode&unix.S_IFMT != unix.S_IFLNK || !leadsTo(w.Root, p.onHost, w.Untouchable) {
 		return false
 	}
-	return p.theirs == nil || p.theirs.Mode&unix.S_IFMT != unix.S_IFLNK || w.Mode != Exact
+	return p.theirs == nil || p.theirs.Mode&unix.S_IFMT != unix.S_IFLNK || w.Mode != exact
 }
 
-// LeadsTo reports whether a path leads through a symbolic link to one of some directories, or to one above it.
-func LeadsTo(root, at string, dirs inventory.Paths) bool {
+// leadsTo reports whether a path leads through a symbolic link to one of some directories, or to one above it.
+func leadsTo(root, at string, dirs inventory.Paths) bool {
 	real, err := filepath.EvalSymlinks(root + at)
 	real = strings.TrimPrefix(real, root)
 	return err == nil && real != at && (dirs.Has(real) || dirs.IsAbove(real))
 }
 
-func (w *planner) mode(p pair) Mode {
+func (w *planner) mode(p pair) installMode {
 	if w.brought[p.at] {
-		return Exact
+		return exact
 	}
 	return w.Mode
 }
@@ -37,7 +37,7 @@ func (w *planner) isShipped(p pair) bool {
 	return inventory.IsShipped(w.Packages, w.Root, p.onHost, p.ours)
 }
 
-// isEdited reports whether somebody has written the host's file after Part.EditsSince, and after the copy's.
+// isEdited reports whether somebody has written the host's file after installPart.EditsSince, and after the copy's.
 func (w *planner) isEdited(p pair) bool {
 	modified := p.ours.Mtim.Nano()
 	switch {
@@ -56,7 +56,7 @@ func (w *planner) packaged(p pair) (dpkg.File, bool) {
 }
 
 // mayReplace reports whether a mode lets the copy's file take the place of the host's, which differs.
-func (w *planner) mayReplace(p pair, mode Mode) bool {
+func (w *planner) mayReplace(p pair, mode installMode) bool {
 	f, isPackages := w.packaged(p)
 	if w.IsMountPoint.has(p.onHost) {
 		return false

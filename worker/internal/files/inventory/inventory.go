@@ -50,7 +50,7 @@ type Generation uint64
 // rules say which files are local. They are replaced, and never changed.
 type rules struct {
 	packages dpkg.Files
-	stamp    dpkg.Stamp
+	stamp    dpkg.DatabaseStamp
 	// foreign are the mount points of file systems that are not the host's own disks, and the hidden directories.
 	foreign Paths
 	mounts  []string // all mount points

@@ -29,7 +29,7 @@ func (inv *Inventory) renewRules() error {
 	if was != nil && was.stamp == stamp {
 		now.packages = was.packages
 	} else {
-		now.packages = dpkg.Read(inv.cfg.Root).Files()
+		now.packages = dpkg.ReadDatabase(inv.cfg.Root).Files()
 	}
 	if err := now.readMounts(inv.cfg); err != nil {
 		return err

@@ -4,7 +4,7 @@
 //
 // A target does not get a copy of each link. It gets one link for each path that must lead into a volume: if
 // /var/lib/postgresql leads to /srv/pg, and the volume is /srv/pg/17/main, the link is /var/lib/postgresql/17/main. So no
-// more of the target's own files are set aside than the volume stands in for. Start with Find; place.go is for the target.
+// more of the target's own files are set aside than the volume stands in for. Start with FindLinks; place.go is for the target.
 package links
 
 import (
@@ -23,8 +23,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Clues say which paths a service may use.
-type Clues struct {
+// LinkClues say which paths a service may use.
+type LinkClues struct {
 	Root  string   // prefix of the usual places; "" except in tests
 	Paths []string // that its command, environment, unit or settings name
 	// Names are those of the service and its programs. A program's path may be compiled in, so directories with such a name
@@ -39,8 +39,8 @@ var usualPlaces = []string{"/", "/opt", "/run", "/srv", "/usr/local", "/var", "/
 // Limits of the search in one directory.
 const maxDepth, maxEntries = 3, 2000
 
-// search is the state of one Find.
-type search struct {
+// linkSearch is the state of one FindLinks.
+type linkSearch struct {
 	volumes []place
 	found   []workerapi.VolumeLink
 }
@@ -51,9 +51,9 @@ type place struct {
 	real string
 }
 
-// Find returns the paths that lead into volumes because of links on this host, sorted.
-func Find(all []workload.Volume, c Clues) []workerapi.VolumeLink {
-	var s search
+// FindLinks returns the paths that lead into volumes because of links on this host, sorted.
+func FindLinks(all []workload.Volume, c LinkClues) []workerapi.VolumeLink {
+	var s linkSearch
 	for _, v := range all {
 		if !v.Shared {
 			s.volumes = append(s.volumes, place{v, osfile.Follow(v.Host)})
@@ -81,7 +81,7 @@ func Find(all []workload.Volume, c Clues) []workerapi.VolumeLink {
 }
 
 // searchPlace adds the links in one of the usualPlaces, and those in its directories that have one of the names.
-func (s *search) searchPlace(dir string, names []string) {
+func (s *linkSearch) searchPlace(dir string, names []string) {
 	entries, _ := os.ReadDir(dir) // a host need not have it
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
@@ -96,7 +96,7 @@ func (s *search) searchPlace(dir string, names []string) {
 // searchVolume adds the paths that the links in a volume name, such as PostgreSQL's pg_wal and pg_tblspc/N. Those links
 // move as they are, but may reach another volume through a link of the host. The search is breadth first, because the
 // first directory may have more names than are read.
-func (s *search) searchVolume(top string) {
+func (s *linkSearch) searchVolume(top string) {
 	left := maxEntries
 	for dirs := []string{top}; len(dirs) > 0 && left > 0; dirs = dirs[1:] {
 		for _, e := range firstEntries(dirs[0]) {
@@ -132,7 +132,7 @@ func firstEntries(dir string) []fs.DirEntry {
 }
 
 // walk adds the links in a directory of the service, outside its volumes.
-func (s *search) walk(top string) {
+func (s *linkSearch) walk(top string) {
 	s.addUsed(top)
 	left := maxEntries
 	_ = fs.WalkDir(os.DirFS(top), ".", func(name string, d fs.DirEntry, _ error) error { // what cannot be read has no links
@@ -155,7 +155,7 @@ func (s *search) walk(top string) {
 
 // addUsed adds a path that the service uses: the part of it that leads into a volume, or else the paths of the volumes
 // below it.
-func (s *search) addUsed(path string) {
+func (s *linkSearch) addUsed(path string) {
 	if !filepath.IsAbs(path) {
 		return
 	}
@@ -184,7 +184,7 @@ func (s *search) addUsed(path string) {
 }
 
 // addInto reports whether a path leads into a volume, and adds it unless it does so on every host.
-func (s *search) addInto(path string) bool {
+func (s *linkSearch) addInto(path string) bool {
 	to, leadsIn := s.inVolume(path)
 	if !leadsIn {
 		return false
@@ -192,7 +192,7 @@ func (s *search) addInto(path string) bool {
 	isOwn := slices.ContainsFunc(s.volumes, func(v place) bool { return mounts.Below(v.Host, path) || mounts.Below(v.Inside, path) })
 	_, isInVolume := s.inVolume(filepath.Dir(path))
 	isKnown := slices.ContainsFunc(s.found, func(l workerapi.VolumeLink) bool { return l.Path == path })
-	if !isOwn && !isInVolume && !isKnown && volumes.MayReplace(spot(path)) == nil && !strings.Contains(path, ".drover-") {
+	if !isOwn && !isInVolume && !isKnown && volumes.MayReplace(linkSpot(path)) == nil && !strings.Contains(path, ".drover-") {
 		content, _ := os.Readlink(path) // the link may be a directory above it
 		s.found = append(s.found, workerapi.VolumeLink{Path: path, To: to, Text: content})
 	}
@@ -200,7 +200,7 @@ func (s *search) addInto(path string) bool {
 }
 
 // inVolume returns where a path leads, by the host path of a volume.
-func (s *search) inVolume(path string) (string, bool) {
+func (s *linkSearch) inVolume(path string) (string, bool) {
 	real := osfile.Follow(path)
 	for _, v := range s.volumes {
 		if mounts.Below(v.real, real) {

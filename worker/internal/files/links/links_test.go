@@ -45,7 +45,7 @@ func TestThePathsThatLeadIntoAVolumeAreFound(t *testing.T) {
 			root := hostWith(t, "mkdir -p srv/pg/17/main/base data var/lib\n"+c.script)
 			volume := workload.Volume{Host: root + c.volume, Inside: root + c.volume}
 			var got []string
-			for _, l := range Find([]workload.Volume{volume}, Clues{Root: root, Paths: []string{root + c.named}, Names: []string{"db"}}) {
+			for _, l := range FindLinks([]workload.Volume{volume}, LinkClues{Root: root, Paths: []string{root + c.named}, Names: []string{"db"}}) {
 				got = append(got, l.Path+">"+l.To)
 			}
 			if text := strings.ReplaceAll(strings.Join(got, " "), root, ""); text != c.want {
@@ -69,13 +69,13 @@ func TestWhatATargetDoesWithALink(t *testing.T) {
 			root := hostWith(t, c.script)
 			spec := workload.Spec{Volumes: []workload.Volume{{Host: root + "/srv/db"}}}
 			l, got := workerapi.VolumeLink{Path: root + "/lib/db", To: root + "/srv/db"}, "make"
-			if len(Lacking([]workerapi.VolumeLink{l}, spec)) == 0 {
+			if len(LackingLinks([]workerapi.VolumeLink{l}, spec)) == 0 {
 				got = "hold"
-			} else if Check(l, spec) != nil {
+			} else if CheckLink(l, spec) != nil {
 				got = "refuse"
 			}
 			if got != c.want {
-				t.Errorf("%s, want %s (%v)", got, c.want, Check(l, spec))
+				t.Errorf("%s, want %s (%v)", got, c.want, CheckLink(l, spec))
 			}
 		})
 	}
@@ -84,7 +84,7 @@ func TestWhatATargetDoesWithALink(t *testing.T) {
 func TestNoLinkReplacesWhatAHostCannotDoWithout(t *testing.T) {
 	spec := workload.Spec{Volumes: []workload.Volume{{Host: "/srv/db"}}}
 	for _, path := range []string{"/", "/etc", "/etc/passwd", "/etc/resolv.conf", "/proc", "/dev/null", "db", "/var/../etc"} {
-		if Check(workerapi.VolumeLink{Path: path, To: "/srv/db"}, spec) == nil {
+		if CheckLink(workerapi.VolumeLink{Path: path, To: "/srv/db"}, spec) == nil {
 			t.Errorf("%s may become a link", path)
 		}
 	}
@@ -98,7 +98,7 @@ func TestALinkKeepsItsTextIfThatMeansTheSame(t *testing.T) {
 		{"/lib/db", "/another/link", root + "/srv/db"},
 		{"/lib/db", "", root + "/srv/db"},
 	} {
-		if got := Content(workerapi.VolumeLink{Path: root + c.path, To: root + "/srv/db", Text: c.text}); got != c.want {
+		if got := LinkContent(workerapi.VolumeLink{Path: root + c.path, To: root + "/srv/db", Text: c.text}); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

@@ -17,13 +17,13 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// spot returns a path without the links in its directory.
-func spot(path string) string {
+// linkSpot returns a path without the links in its directory.
+func linkSpot(path string) string {
 	return filepath.Join(osfile.Follow(filepath.Dir(path)), filepath.Base(path))
 }
 
-// Holds reports whether the link's path leads to the right place on this host, or will once the volume is there.
-func Holds(l workerapi.VolumeLink) bool { return osfile.Follow(l.Path) == osfile.Follow(l.To) }
+// LinkHolds reports whether the link's path leads to the right place on this host, or will once the volume is there.
+func LinkHolds(l workerapi.VolumeLink) bool { return osfile.Follow(l.Path) == osfile.Follow(l.To) }
 
 // VolumeOf returns the host path of the volume that a link leads into, or "" if the workload does not take that along.
 func VolumeOf(l workerapi.VolumeLink, s workload.Spec) string {
@@ -35,22 +35,22 @@ func VolumeOf(l workerapi.VolumeLink, s workload.Spec) string {
 	return ""
 }
 
-// Lacking returns those of a workload's links that this host has to make.
-func Lacking(all []workerapi.VolumeLink, s workload.Spec) []workerapi.VolumeLink {
-	return slices.DeleteFunc(slices.Clone(all), func(l workerapi.VolumeLink) bool { return VolumeOf(l, s) == "" || Holds(l) })
+// LackingLinks returns those of a workload's links that this host has to make.
+func LackingLinks(all []workerapi.VolumeLink, s workload.Spec) []workerapi.VolumeLink {
+	return slices.DeleteFunc(slices.Clone(all), func(l workerapi.VolumeLink) bool { return VolumeOf(l, s) == "" || LinkHolds(l) })
 }
 
-// Check fails if a link of a workload cannot be made on this host, whoever uses what is in its place.
-func Check(l workerapi.VolumeLink, s workload.Spec) error {
+// CheckLink fails if a link of a workload cannot be made on this host, whoever uses what is in its place.
+func CheckLink(l workerapi.VolumeLink, s workload.Spec) error {
 	return errs.Wrap(check(l, s), "the service reaches %s by the path %s, which cannot become a link on this host", l.To, l.Path)
 }
 
 func check(l workerapi.VolumeLink, s workload.Spec) error {
-	if !filepath.IsAbs(l.Path) || filepath.Clean(l.Path) != l.Path || filepath.Clean(l.To) != l.To || isKernels(spot(l.Path)) {
+	if !filepath.IsAbs(l.Path) || filepath.Clean(l.Path) != l.Path || filepath.Clean(l.To) != l.To || isKernels(linkSpot(l.Path)) {
 		return errs.New(errs.Invalid, "that is no clean path of a file")
 	}
 	const byRealPath = "have the service use its volume's own path, or choose another host"
-	at := spot(l.Path)
+	at := linkSpot(l.Path)
 	if err := cmp.Or(volumes.MayReplace(at), fstab.Check(at), owned.Reachable(filepath.Dir(l.Path))); err != nil {
 		return err
 	}
@@ -71,9 +71,9 @@ func check(l workerapi.VolumeLink, s workload.Spec) error {
 	return nil
 }
 
-// Content returns what the link is to contain on this host. That is the source's text if it has the same meaning here,
+// LinkContent returns what the link is to contain on this host. That is the source's text if it has the same meaning here,
 // because systemd insists on the text of the links that it makes.
-func Content(l workerapi.VolumeLink) string {
+func LinkContent(l workerapi.VolumeLink) string {
 	leads := l.Text
 	if !filepath.IsAbs(leads) {
 		leads = filepath.Dir(l.Path) + "/" + l.Text
@@ -96,7 +96,7 @@ func WriteInto(view, mountPoint string, all []workerapi.VolumeLink) error {
 		return err
 	}
 	for _, l := range all {
-		at := spot(l.Path)
+		at := linkSpot(l.Path)
 		if m, ok := table.At(at); !ok || m.Mountpoint != mountPoint {
 			continue
 		}

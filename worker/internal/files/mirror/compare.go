@@ -223,7 +223,7 @@ func (c *comparer) comparePiece(p *piece, f *atrest.File, has *content) {
 }
 
 // equal reports whether a piece is mapped and has these digests.
-func (p *piece) equal(d *blocksum.Summer, m *mapped.File, sums []digest) (same bool) {
+func (p *piece) equal(d *blocksum.Summer, m *mapped.MappedFile, sums []digest) (same bool) {
 	start := p.number * chunk
 	return m.View(start+int64(p.from), start+int64(p.to), func(b []byte) {
 		for same = true; same && len(b) > 0; b, sums = b[min(block, len(b)):], sums[1:] {

@@ -22,7 +22,7 @@ type content struct {
 	first []digest           // of the first chunk: most files have no more
 	more  map[int64][]digest // of the others, by their number
 	// mapped is a mapping of the source file, if the file is large and keeps changing.
-	mapped mapped.File
+	mapped mapped.MappedFile
 }
 
 // forget drops the digests.

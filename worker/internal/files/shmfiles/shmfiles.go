@@ -23,11 +23,11 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Memory is the directory of shm_open(3) and sem_open(3).
-const Memory = "/dev/shm"
+// Dir is the directory of shm_open(3) and sem_open(3).
+const Dir = "/dev/shm"
 
 // places are the directories, in the order of their numbers from files.HostShm on.
-var places = []string{Memory, "/tmp"}
+var places = []string{Dir, "/tmp"}
 
 // ID identifies a file on its host.
 type ID struct {
@@ -52,11 +52,11 @@ func IsCounters(file string) bool {
 // isSharedMemory reports whether this package handles a path: a clean UTF-8 path of a file directly in /dev/shm, or of
 // a JVM's counters.
 func isSharedMemory(file string) bool {
-	return file == path.Clean(file) && utf8.ValidString(file) && (path.Dir(file) == Memory || IsCounters(file))
+	return file == path.Clean(file) && utf8.ValidString(file) && (path.Dir(file) == Dir || IsCounters(file))
 }
 
-// At describes the regular file at a path.
-func At(file string) (f File, ok bool) {
+// fileAt describes the regular file at a path.
+func fileAt(file string) (f File, ok bool) {
 	var st unix.Stat_t
 	if unix.Lstat(file, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return f, false
@@ -64,20 +64,20 @@ func At(file string) (f File, ok bool) {
 	return File{file, ID{st.Dev, st.Ino}, st.Blocks * 512, st.Uid}, true
 }
 
-// inMemory lists the regular files in Memory.
+// inMemory lists the regular files in Dir.
 func inMemory() (all []File) {
-	entries, _ := os.ReadDir(Memory) // a host may lack it
+	entries, _ := os.ReadDir(Dir) // a host may lack it
 	for _, e := range entries {
-		if f, ok := At(path.Join(Memory, e.Name())); ok && isSharedMemory(f.Path) {
+		if f, ok := fileAt(path.Join(Dir, e.Name())); ok && isSharedMemory(f.Path) {
 			all = append(all, f)
 		}
 	}
 	return all
 }
 
-// Of returns the files outside a workload's volumes that its processes have mapped or open for writing, and that belong to
+// filesOf returns the files outside a workload's volumes that its processes have mapped or open for writing, and that belong to
 // one of their users. It adds the segments that a PostgreSQL has, but has not mapped.
-func Of(spec workload.Spec, pids []int) []File {
+func filesOf(spec workload.Spec, pids []int) []File {
 	s := search{pids: pids, written: map[ID]bool{}, users: map[uint32]bool{}, named: map[string]File{}}
 	for _, f := range inMemory() {
 		s.named[f.Path] = f
@@ -89,8 +89,8 @@ func Of(spec workload.Spec, pids []int) []File {
 	return slices.SortedFunc(maps.Values(s.named), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 }
 
-// Closed returns the files in Memory that the processes may have made, and that nobody has open: those of their users,
-// other than root. moving is the result of Of.
+// Closed returns the files in Dir that the processes may have made, and that nobody has open: those of their users,
+// other than root. moving is the result of filesOf.
 func Closed(spec workload.Spec, pids []int, moving []File) ([]File, error) {
 	s := search{pids: pids, users: map[uint32]bool{0: false}}
 	isMoving := func(f File) bool { return slices.ContainsFunc(moving, func(m File) bool { return m.ID == f.ID }) }
@@ -103,7 +103,7 @@ func (f File) inVolume(spec workload.Spec) bool {
 	return slices.ContainsFunc(spec.Volumes, func(v workload.Volume) bool { return mounts.Below(v.Inside, f.Path) })
 }
 
-// search is one run of Of.
+// search is one run of filesOf.
 type search struct {
 	pids    []int
 	named   map[string]File // the candidates
@@ -125,7 +125,7 @@ func (s *search) mappings() {
 	for _, pid := range s.pids {
 		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { // it may have ended
 			counters := IsCounters(m.Path) && isSharedMemory(m.Path)
-			if !m.WritesFile() || !counters && !strings.HasPrefix(m.Path, Memory+"/") {
+			if !m.WritesFile() || !counters && !strings.HasPrefix(m.Path, Dir+"/") {
 				return
 			}
 			if f, known := s.named[m.Path]; known && f.ID == (ID{m.Device, m.Inode}) {
@@ -137,7 +137,7 @@ func (s *search) mappings() {
 				return
 			}
 			s.written[ID{st.Dev, st.Ino}] = true
-			if f, ok := At(m.Path); ok && counters {
+			if f, ok := fileAt(m.Path); ok && counters {
 				s.named[f.Path] = f
 			}
 		})
@@ -145,7 +145,7 @@ func (s *search) mappings() {
 }
 
 func (s *search) dynamicSegments() {
-	prefix := path.Join(Memory, pgshm.FilePrefix)
+	prefix := path.Join(Dir, pgshm.FilePrefix)
 	var handles []uint32
 	for _, f := range s.named {
 		if s.written[f.ID] && strings.HasPrefix(f.Path, prefix) {
@@ -169,7 +169,7 @@ func handlesIn(file string) []uint32 {
 	if err != nil {
 		return nil
 	}
-	return pgshm.Handles(f, info.Size())
+	return pgshm.PostgresHandles(f, info.Size())
 }
 
 // descriptors marks the candidates that the tree has open for writing. It runs while the tree is frozen, so it reads

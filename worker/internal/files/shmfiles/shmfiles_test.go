@@ -55,7 +55,7 @@ func TestATreeHasTheFilesThatItWritesAndThoseThatPostgreSQLLists(t *testing.T) {
 			defer unix.Munmap(memory)
 		}
 	}
-	all := Of(workload.Spec{}, []int{os.Getpid()})
+	all := filesOf(workload.Spec{}, []int{os.Getpid()})
 	var paths []string
 	for _, f := range all {
 		paths = append(paths, f.Path)
@@ -64,11 +64,11 @@ func TestATreeHasTheFilesThatItWritesAndThoseThatPostgreSQLLists(t *testing.T) {
 		t.Fatalf("it has %q, not %q", paths, want)
 	}
 
-	if err := Remove(all); err != nil {
+	if err := removeFiles(all); err != nil {
 		t.Fatal(err)
 	}
 	for n := range uint32(closed + 1) {
-		if _, there := At(name(n)); there == (n == pinned) { // the others are in use, or not the tree's
+		if _, there := fileAt(name(n)); there == (n == pinned) { // the others are in use, or not the tree's
 			t.Errorf("file %d is there: %v", n, there)
 		}
 	}
@@ -99,8 +99,8 @@ func TestANameThatOnePassHasLeftOutComesWithTheNext(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pass(mirror.Still, File{Path: Memory + "/sem.a"})
-	pass(mirror.Again, File{Path: Memory + "/sem.a"}, File{Path: Memory + "/link_remap.1"})
+	pass(mirror.Still, File{Path: Dir + "/sem.a"})
+	pass(mirror.Again, File{Path: Dir + "/sem.a"}, File{Path: Dir + "/link_remap.1"})
 	if got, err := os.ReadFile(to + "/link_remap.1"); string(got) != "link_remap.1" {
 		t.Errorf("the copy has %q: %v", got, err)
 	}

@@ -75,17 +75,17 @@ func (s Staging) Clear() (err error) {
 func (s Staging) Find(paths []string) (all []File, err error) {
 	ids := map[ID]bool{}
 	for _, file := range paths {
-		f, ok := At(s.at(file))
+		f, ok := fileAt(s.at(file))
 		if !isSharedMemory(file) || !ok || !slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(file, p) && s.isOurs(p) }) {
 			return nil, errs.New(errs.Failed, "the service's %q has not come with it", file)
 		}
 		f.Path, ids[f.ID] = file, true
 		all = append(all, f)
 	}
-	entries, _ := os.ReadDir(s.at(Memory)) // it is missing if only counters have come
+	entries, _ := os.ReadDir(s.at(Dir)) // it is missing if only counters have come
 	for _, e := range entries {
-		file := path.Join(Memory, e.Name())
-		if f, ok := At(s.at(file)); ok && ids[f.ID] && !slices.Contains(paths, file) {
+		file := path.Join(Dir, e.Name())
+		if f, ok := fileAt(s.at(file)); ok && ids[f.ID] && !slices.Contains(paths, file) {
 			f.Path = file
 			all = append(all, f)
 		}
@@ -102,7 +102,7 @@ func (s Staging) Put(f File) error {
 	}
 	defer dir.Close()
 	name := path.Base(f.Path)
-	if there, ok := At(osfile.Path(dir, name)); ok && there.ID == f.ID {
+	if there, ok := fileAt(osfile.Path(dir, name)); ok && there.ID == f.ID {
 		return nil
 	} else if ok && (s.Root != "" || IsCounters(f.Path) && !InUse(f.Path)) {
 		_ = unix.Unlinkat(int(dir.Fd()), name, 0) // if this fails, Linkat reports the conflict
@@ -122,7 +122,7 @@ func Aside(file string) string {
 // InUse reports whether a process has the file at a path open or mapped. It also returns true if the processes cannot
 // be listed.
 func InUse(file string) bool {
-	f, ok := At(file)
+	f, ok := fileAt(file)
 	if !ok {
 		return false
 	}
@@ -158,9 +158,9 @@ func (s Staging) openDir(f File) (*os.File, error) {
 	return dir, nil
 }
 
-// Remove removes all names of the given files, except for files that a process has open or mapped. A JVM's counters are
+// removeFiles removes all names of the given files, except for files that a process has open or mapped. A JVM's counters are
 // removed even while another process reads them.
-func Remove(all []File) error {
+func removeFiles(all []File) error {
 	var there []File
 	for _, f := range inMemory() {
 		if slices.ContainsFunc(all, func(own File) bool { return own.ID == f.ID }) {
@@ -190,7 +190,7 @@ func removeCounters(f File) error {
 		return nil // it is gone, or not the directory that it was
 	}
 	defer dir.Close()
-	if there, ok := At(osfile.Path(dir, path.Base(f.Path))); !ok || there.ID != f.ID {
+	if there, ok := fileAt(osfile.Path(dir, path.Base(f.Path))); !ok || there.ID != f.ID {
 		return nil
 	}
 	return errs.Except(unix.Unlinkat(int(dir.Fd()), path.Base(f.Path), 0), unix.ENOENT)

@@ -108,7 +108,7 @@ func (d Difference) Paths() (paths []string) {
 // UndoesEdit reports whether a change replaces what somebody has written here after the other host's version was.
 func (h Host) UndoesEdit(c Change) bool {
 	return c.From.Exists() && !c.From.Mode.IsDir() && !c.From.Shipped && c.From.Modified.After(c.To.Modified) &&
-		!(strings.HasPrefix(c.From.Path, "/etc/") && dpkg.Read(h.Root).Files().WasInstalling(c.From.Modified.UnixNano()))
+		!(strings.HasPrefix(c.From.Path, "/etc/") && dpkg.ReadDatabase(h.Root).Files().WasInstalling(c.From.Modified.UnixNano()))
 }
 
 // Missing returns those of the paths at which this host has nothing.

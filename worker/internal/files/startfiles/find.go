@@ -81,7 +81,7 @@ func Named(text string) (paths []string) {
 // search is the state of one Find.
 type search struct {
 	Host
-	etc   configuration.Host
+	etc   configuration.ConfigHost
 	found Paths
 	seen  map[string]bool
 	job   bool // the present program is a job
@@ -90,7 +90,7 @@ type search struct {
 // Find returns the paths of the start files of programs. No root is below another.
 func (h Host) Find(programs ...Program) Paths {
 	s := search{Host: h, seen: map[string]bool{}}
-	s.etc = configuration.Host{Root: h.Root, Moves: func(string) bool { return false }} // a volume's settings name files too
+	s.etc = configuration.ConfigHost{Root: h.Root, Moves: func(string) bool { return false }} // a volume's settings name files too
 	for _, p := range programs {
 		s.addProject(p.Project)
 		s.addProgram(p)
@@ -139,7 +139,7 @@ func (s *search) addProgram(p Program) {
 	}
 	args = slices.DeleteFunc(args, func(arg string) bool { return !s.isRegular(arg) })
 	names := slices.DeleteFunc(slices.Clone(p.Names), interpreter().MatchString)
-	for _, root := range slices.Concat(p.Files, s.etc.Roots(configuration.Program{Names: names, Args: args})) {
+	for _, root := range slices.Concat(p.Files, s.etc.Roots(configuration.ConfigProgram{Names: names, Args: args})) {
 		if s.addSettings(root); p.IsJob && IsPackaged(root) {
 			s.found.Needs = append(s.found.Needs, root)
 		}

@@ -49,7 +49,7 @@ type reader struct {
 
 func (h Host) reader() *reader {
 	return &reader{
-		Host: h, shipped: sync.OnceValue(configuration.Host{Root: h.Root}.Shipped), owners: map[[2]uint32][2]Account{},
+		Host: h, shipped: sync.OnceValue(configuration.ConfigHost{Root: h.Root}.Shipped), owners: map[[2]uint32][2]Account{},
 		files: mostFiles, bytes: mostBytes, opener: filelock.Sparing(sync.OnceValue(filelock.Holders)),
 	}
 }

@@ -1,4 +1,4 @@
-// Package tmpfs handles a tree's own tmpfs mounts, such as /dev and /dev/shm. Own finds them on the source, and a Place
+// Package tmpfs handles a tree's own tmpfs mounts, such as /dev and /dev/shm. Own finds them on the source, and a TmpfsPlace
 // recreates them on the target.
 //
 // CRIU would archive them during the freeze, which takes 10 s for 300 MB. drover copies them like volumes instead. The

@@ -13,28 +13,28 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Kind holds what is needed to recreate a tmpfs.
-type Kind struct {
+// TmpfsKind holds what is needed to recreate a tmpfs.
+type TmpfsKind struct {
 	Source  string `json:"source"`
 	Options string `json:"options,omitempty"`
 }
 
-// Mount is a tmpfs of a tree.
-type Mount struct {
-	Kind
+// TmpfsMount is a tmpfs of a tree.
+type TmpfsMount struct {
+	TmpfsKind
 	Inside string    // where the tree has it
 	FSID   unix.Fsid // unique, even among earlier mounts
 }
 
-// Opened is a Mount with its open directory, excluding submounts.
-type Opened struct {
-	Mount
+// OpenedTmpfs is a TmpfsMount with its open directory, excluding submounts.
+type OpenedTmpfs struct {
+	TmpfsMount
 	Dir *os.File
 }
 
-// Own opens the file systems in memory that are a tree's own. root is the tree's first process, pids are all of them.
+// OwnTmpfs opens the file systems in memory that are a tree's own. root is the tree's first process, pids are all of them.
 // also lists mount points of the host that count as the tree's. The caller closes the directories.
-func Own(root int, pids []int, also ...string) (all []Opened, err error) {
+func OwnTmpfs(root int, pids []int, also ...string) (all []OpenedTmpfs, err error) {
 	if !sameMounts(root, pids) {
 		return nil, nil
 	}
@@ -66,8 +66,8 @@ func Own(root int, pids []int, also ...string) (all []Opened, err error) {
 	return all, err
 }
 
-// Used returns the bytes used by a tree's own tmpfs mounts. root is its first process.
-func Used(root int) (bytes int64) {
+// TmpfsUsed returns the bytes used by a tree's own tmpfs mounts. root is its first process.
+func TmpfsUsed(root int) (bytes int64) {
 	table, err := mounts.Of(strconv.Itoa(root))
 	host, errHost := mounts.Own()
 	if err != nil || errHost != nil {
@@ -93,7 +93,7 @@ func sameMounts(root int, pids []int) bool {
 
 // open opens a mounted tmpfs. It fails if the mount point leads to another file system, because the mount was replaced
 // or the path is relative to another root.
-func open(i *mountinfo.Info) (o Opened, ok bool) {
+func open(i *mountinfo.Info) (o OpenedTmpfs, ok bool) {
 	fd, err := mounts.Bare(i.Mountpoint)
 	if err != nil {
 		return o, false
@@ -107,7 +107,7 @@ func open(i *mountinfo.Info) (o Opened, ok bool) {
 		return o, false
 	}
 	options, _ := known(i.VFSOptions)
-	o.Mount = Mount{Kind: Kind{i.Source, options}, Inside: i.Mountpoint, FSID: fs.Fsid}
+	o.TmpfsMount = TmpfsMount{TmpfsKind: TmpfsKind{i.Source, options}, Inside: i.Mountpoint, FSID: fs.Fsid}
 	return o, true
 }
 

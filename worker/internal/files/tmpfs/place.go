@@ -14,26 +14,26 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Most is how many tmpfs mounts can move with a tree. The engine gets all their paths before the number is known.
-const Most = 8
+// MaxTmpfs is how many tmpfs mounts can move with a tree. The engine gets all their paths before the number is known.
+const MaxTmpfs = 8
 
-// Place is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, so that they disappear
+// TmpfsPlace is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, so that they disappear
 // with the namespace.
-type Place struct {
+type TmpfsPlace struct {
 	Pid int
 	Dir string // absolute; created if missing
 }
 
-// Path returns the mount point of tmpfs n.
-func Path(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
+// TmpfsPath returns the mount point of tmpfs n.
+func TmpfsPath(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
 
 // Open opens tmpfs n. If fresh is set it first creates it, with spare space that Limit later removes.
-func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
+func (p TmpfsPlace) Open(n int, k TmpfsKind, fresh bool) (dir *os.File, err error) {
 	options, ok := known(k.Options)
-	if !ok || n < 0 || n >= Most || strings.ContainsRune(k.Source, 0) {
+	if !ok || n < 0 || n >= MaxTmpfs || strings.ContainsRune(k.Source, 0) {
 		return nil, errs.New(errs.Invalid, "a tmpfs with the options %q came as number %d", k.Options, n)
 	}
-	at := Path(p.Dir, n)
+	at := TmpfsPath(p.Dir, n)
 	err = mounts.Inside(p.Pid, func() error {
 		if fresh {
 			if err := errors.Join(unmount(at), os.MkdirAll(at, 0o700)); err != nil {
@@ -62,13 +62,13 @@ func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
 }
 
 // Limit sets tmpfs n to its original size.
-func (p Place) Limit(n int, k Kind) error {
+func (p TmpfsPlace) Limit(n int, k TmpfsKind) error {
 	size := limits(k.Options, 1, false)
 	if size == "" {
 		return nil
 	}
 	err := mounts.Inside(p.Pid, func() error {
-		return unix.Mount("", Path(p.Dir, n), "", unix.MS_REMOUNT|unix.MS_NOSUID, size)
+		return unix.Mount("", TmpfsPath(p.Dir, n), "", unix.MS_REMOUNT|unix.MS_NOSUID, size)
 	})
 	return errs.WrapAs(errs.Failed, err, "give a tmpfs of the service its size (%s)", size)
 }
@@ -83,10 +83,10 @@ func UsedIn(dir *os.File) int64 {
 }
 
 // Leave unmounts all staged mounts. A restored tree keeps its own.
-func (p Place) Leave() error {
+func (p TmpfsPlace) Leave() error {
 	return mounts.Inside(p.Pid, func() (all error) {
-		for n := range Most {
-			all = errors.Join(all, unmount(Path(p.Dir, n)))
+		for n := range MaxTmpfs {
+			all = errors.Join(all, unmount(TmpfsPath(p.Dir, n)))
 		}
 		return all
 	})

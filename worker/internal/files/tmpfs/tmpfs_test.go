@@ -57,11 +57,11 @@ func TestAnUnusualTmpfsIsLeftToCRIU(t *testing.T) {
 		mount -t tmpfs -o mpol=local other other
 		mount -t tmpfs readonly readonly; mount -o remount,ro readonly
 		mount -t tmpfs colon a:b`)
-	all, err := Own(pid, []int{pid})
+	all, err := OwnTmpfs(pid, []int{pid})
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := map[string]Opened{}
+	found := map[string]OpenedTmpfs{}
 	for _, o := range all {
 		defer o.Dir.Close()
 		if name, err := filepath.Rel(dir, o.Inside); err == nil && !strings.HasPrefix(name, "..") {
@@ -82,15 +82,15 @@ func TestAnUnusualTmpfsIsLeftToCRIU(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if all, err := Own(pid, []int{pid, os.Getpid()}); len(all) > 0 || err != nil {
+	if all, err := OwnTmpfs(pid, []int{pid, os.Getpid()}); len(all) > 0 || err != nil {
 		t.Errorf("found %v of a tree whose processes have different mounts, %v", all, err)
 	}
 }
 
 func TestATmpfsIsMadeForATreeAndNothingOfItStays(t *testing.T) {
 	dir := t.TempDir()
-	p := Place{Pid: process(t, "true"), Dir: dir + "/tmpfs"}
-	kind := Kind{Source: "shm", Options: "rw,size=64k,nr_inodes=50,mode=750,inode64"}
+	p := TmpfsPlace{Pid: process(t, "true"), Dir: dir + "/tmpfs"}
+	kind := TmpfsKind{Source: "shm", Options: "rw,size=64k,nr_inodes=50,mode=750,inode64"}
 	write := func(size int) error {
 		d, err := p.Open(1, kind, false)
 		if err != nil {
@@ -129,9 +129,9 @@ func TestATmpfsIsMadeForATreeAndNothingOfItStays(t *testing.T) {
 	if err := write(65 << 10); err == nil {
 		t.Error("it has more room than the tree's")
 	}
-	if seen, err := Own(p.Pid, nil); err != nil || !slices.ContainsFunc(seen, func(o Opened) bool {
+	if seen, err := OwnTmpfs(p.Pid, nil); err != nil || !slices.ContainsFunc(seen, func(o OpenedTmpfs) bool {
 		defer o.Dir.Close()
-		return o.Inside == Path(p.Dir, 1) && o.Source == "shm" && strings.Contains(o.Options, "size=64k") && strings.Contains(o.Options, "nr_inodes=50")
+		return o.Inside == TmpfsPath(p.Dir, 1) && o.Source == "shm" && strings.Contains(o.Options, "size=64k") && strings.Contains(o.Options, "nr_inodes=50")
 	}) {
 		t.Errorf("it is not like the tree's: %+v, %v", seen, err)
 	}
@@ -141,12 +141,12 @@ func TestATmpfsIsMadeForATreeAndNothingOfItStays(t *testing.T) {
 	if err := write(1); err == nil {
 		t.Error("it is still there")
 	}
-	for _, bad := range []Kind{{Options: "size=1k,mpol=local"}, {Options: "size=1k\x00"}, {Source: "a\x00b"}, {Options: "size=$(id)"}} {
+	for _, bad := range []TmpfsKind{{Options: "size=1k,mpol=local"}, {Options: "size=1k\x00"}, {Source: "a\x00b"}, {Options: "size=$(id)"}} {
 		if _, err := p.Open(1, bad, true); errs.KindOf(err) != errs.Invalid {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if _, err := p.Open(Most, kind, true); errs.KindOf(err) != errs.Invalid {
+	if _, err := p.Open(MaxTmpfs, kind, true); errs.KindOf(err) != errs.Invalid {
 		t.Errorf("one too many: %v", err)
 	}
 }

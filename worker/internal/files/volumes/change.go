@@ -111,7 +111,7 @@ func OpenMade(path string) (*os.File, error) {
 	}
 	info, err := d.Stat()
 	if err == nil {
-		err = owned.Check(path, info)
+		err = owned.CheckOwned(path, info)
 	}
 	if err != nil {
 		d.Close()

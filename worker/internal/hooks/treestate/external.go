@@ -19,13 +19,13 @@ import (
 // the images. See package external.
 func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
 	spec := r.Spec
-	var policy external.Policy
+	var policy external.CutPolicy
 	return hooks.Dump{
 		Name: hooks.ExternalConnections,
 		Before: func(_ context.Context, req *engine.DumpRequest) error {
-			req.Options.HostSockets = external.Sockets()
+			req.Options.HostSockets = external.ServiceSockets()
 			req.Options.ResetConnections = req.Options.ResetConnections || spec.ResetConnections
-			policy = external.Policy{
+			policy = external.CutPolicy{
 				Spec: spec, Options: req.Options, Leaves: r.Role == migration.Source, Address: h.Address(spec).Addr(),
 				OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
 			}
@@ -50,7 +50,7 @@ func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
 
 // readNAT tells the policy which translated connections of a container on a bridge move with it: those to its published
 // ports, and those with the other members of its set. pid is the container's first process.
-func readNAT(policy *external.Policy, pid int) error {
+func readNAT(policy *external.CutPolicy, pid int) error {
 	netns := proc.Path(pid, "ns/net")
 	published, err := external.PublishedFlows(netns, policy.Address, policy.Options)
 	withinSet, setErr := external.SetFlows(netns, policy.Options)
@@ -61,11 +61,11 @@ func readNAT(policy *external.Policy, pid int) error {
 // restoreExternalConnections returns the hook that prepares the sockets whose connections the dump has removed. If that
 // fails, a socket stays unconnected. Its program notices that too, so the failure is only logged.
 func restoreExternalConnections(h *resources.Host, spec workload.Spec) hooks.Restore {
-	var cut external.Connections
+	var cut external.CutConnections
 	return hooks.Restore{
 		Name: hooks.ExternalConnections,
 		ImagesReady: func(req engine.RestoreRequest) (err error) {
-			cut, err = external.Read(files.Through(req.Images))
+			cut, err = external.ReadCuts(files.Through(req.Images))
 			return err
 		},
 		After: func(_ engine.RestoreRequest, hold engine.Hold) error {

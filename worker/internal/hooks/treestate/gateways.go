@@ -39,7 +39,7 @@ func dumpGateways(h *resources.Host, r records.Record, addr netip.Addr) hooks.Du
 }
 
 // relay makes this host the gateway for the connections that a dumped tree has at the host's own address.
-func relay(r *routed.Router, images *os.File, p external.Policy) error {
+func relay(r *routed.Router, images *os.File, p external.CutPolicy) error {
 	all, err := external.Readdress(files.Through(images), p)
 	if err != nil || len(all) == 0 {
 		return err

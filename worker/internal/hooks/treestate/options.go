@@ -28,8 +28,8 @@ func VolumeKey(i int) string { return "drover-volume-" + strconv.Itoa(i) }
 // NetKey is CRIU's name for a tree's network namespace, which drover makes on each host.
 const NetKey = "drover-net"
 
-// Merge returns a followed by the elements of b that it lacks.
-func Merge(a, b []string) []string {
+// MergeExternal returns a followed by the elements of b that it lacks.
+func MergeExternal(a, b []string) []string {
 	all := append([]string(nil), a...)
 	for _, s := range b {
 		there := false

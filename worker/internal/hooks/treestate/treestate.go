@@ -1,7 +1,7 @@
 // Package treestate has the hooks that every process tree gets, whatever its kind. They save and restore what CRIU leaves
 // out: limits and priorities, the configuration of the network, and the state of connections outside their sockets.
 //
-// Start with DumpHooks and RestoreHooks. Package hooks decides their order.
+// Start with treeDumpHooks and treeRestoreHooks. Package hooks decides their order.
 package treestate
 
 import (
@@ -11,9 +11,9 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// DumpHooks returns the hooks for one dump of r's tree. check, which may be nil, fails if the frozen tree could not be
+// treeDumpHooks returns the hooks for one dump of r's tree. check, which may be nil, fails if the frozen tree could not be
 // restored.
-func DumpHooks(h *resources.Host, r records.Record, check func(engine.Tree) error) []hooks.Dump {
+func treeDumpHooks(h *resources.Host, r records.Record, check func(engine.Tree) error) []hooks.Dump {
 	all := []hooks.Dump{dumpSettings(), dumpNetwork(h, r.Spec), dumpExternalConnections(h, r)}
 	if addr, ok := r.Spec.Routed(); ok && h.Router != nil {
 		all = append(all, dumpGateways(h, r, addr))
@@ -24,9 +24,9 @@ func DumpHooks(h *resources.Host, r records.Record, check func(engine.Tree) erro
 	return all
 }
 
-// RestoreHooks returns the hooks for one restore of r's tree. missed, which may be nil, receives the limits and priorities
+// treeRestoreHooks returns the hooks for one restore of r's tree. missed, which may be nil, receives the limits and priorities
 // that this host could not apply.
-func RestoreHooks(h *resources.Host, r records.Record, missed *[]string) []hooks.Restore {
+func treeRestoreHooks(h *resources.Host, r records.Record, missed *[]string) []hooks.Restore {
 	all := []hooks.Restore{
 		restoreSettings(h, r, missed),
 		restoreConnections(h, r.Spec),

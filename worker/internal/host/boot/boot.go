@@ -57,8 +57,8 @@ func (n note) after(kernel string, now supervisor.Userspace) note {
 // askWithin bounds the wait for systemd, which does not answer while it executes itself again.
 const askWithin = 10 * time.Second
 
-// Current returns the present boot, and notes it in the worker's run directory.
-func Current(runDir string, log *slog.Logger) Boot {
+// CurrentBoot returns the present boot, and notes it in the worker's run directory.
+func CurrentBoot(runDir string, log *slog.Logger) Boot {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, no boot is told from another
 	kernel := strings.TrimSpace(string(id))
 	if !supervisor.Booted() {

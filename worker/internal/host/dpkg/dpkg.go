@@ -28,8 +28,8 @@ type Package struct {
 	Traits
 }
 
-// Read reads the database of the host whose files are below root, which is "" for this one.
-func Read(root string) Database {
+// ReadDatabase reads the database of the host whose files are below root, which is "" for this one.
+func ReadDatabase(root string) Database {
 	d := Database{Packages: map[string]Package{}, root: root}
 	journal, _ := filepath.Glob(root + adminDir + "/updates/[0-9]*") // of a dpkg that runs, or was killed
 	for _, file := range append([]string{root + adminDir + "/status"}, journal...) {
@@ -81,11 +81,11 @@ func (d Database) add(stanza string) {
 	}
 }
 
-// Stamp identifies a version of the database.
-type Stamp struct{ status, journal int64 }
+// DatabaseStamp identifies a version of the database.
+type DatabaseStamp struct{ status, journal int64 }
 
 // StampOf returns a value that changes whenever dpkg does something.
-func StampOf(root string) Stamp {
+func StampOf(root string) DatabaseStamp {
 	modified := func(name string) int64 {
 		info, err := os.Stat(root + adminDir + name)
 		if err != nil {
@@ -93,5 +93,5 @@ func StampOf(root string) Stamp {
 		}
 		return info.ModTime().UnixNano()
 	}
-	return Stamp{modified("/status"), modified("/updates")}
+	return DatabaseStamp{modified("/status"), modified("/updates")}
 }

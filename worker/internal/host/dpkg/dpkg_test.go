@@ -26,7 +26,7 @@ func write(t *testing.T, path, text string, modified time.Time) {
 	}
 }
 
-var installed = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+var dpkgInstalled = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func hostWithWeb(t *testing.T) (root string) {
 	t.Helper()
@@ -40,13 +40,13 @@ func hostWithWeb(t *testing.T) (root string) {
 		"info/gone.list":   "/etc/gone.conf\n",
 		"diversions":       "/bin/web\n/bin/web.real\n:\n",
 	} {
-		write(t, filepath.Join(root, adminDir, name), text, installed)
+		write(t, filepath.Join(root, adminDir, name), text, dpkgInstalled)
 	}
 	return root
 }
 
 func TestTheStatusHasVersionsHoldsAndDependencies(t *testing.T) {
-	d := Read(hostWithWeb(t))
+	d := ReadDatabase(hostWithWeb(t))
 	web := d.Packages["web"]
 	if len(d.Packages) != 1 || web.Version != "1:2.0" || !web.Held || !web.Installed || len(web.Conffiles) != 1 ||
 		!slices.Equal(web.Depends, []string{"libc6", "perl"}) {
@@ -56,8 +56,8 @@ func TestTheStatusHasVersionsHoldsAndDependencies(t *testing.T) {
 
 func TestAFileIsShippedUntilItsContentChanges(t *testing.T) {
 	root := hostWithWeb(t)
-	files := Read(root).Files()
-	built, later := installed.Add(-time.Hour), installed.Add(time.Hour)
+	files := ReadDatabase(root).Files()
+	built, later := dpkgInstalled.Add(-time.Hour), dpkgInstalled.Add(time.Hour)
 	for _, c := range []struct {
 		path, text string
 		modified   time.Time
@@ -83,13 +83,13 @@ func TestAFileIsShippedUntilItsContentChanges(t *testing.T) {
 }
 
 func TestAFileOfAPackagesScriptIsKnownByItsTime(t *testing.T) {
-	root, ended := hostWithWeb(t), installed.Add(2*time.Minute)
+	root, ended := hostWithWeb(t), dpkgInstalled.Add(2*time.Minute)
 	if err := os.Chtimes(root+adminDir+"/status", ended, ended); err != nil {
 		t.Fatal(err)
 	}
-	files := Read(root).Files()
+	files := ReadDatabase(root).Files()
 	for after, want := range map[time.Duration]bool{-time.Second: false, 0: true, time.Minute: true, 3 * time.Minute: false} {
-		if got := files.WasInstalling(installed.Add(after).UnixNano()); got != want {
+		if got := files.WasInstalling(dpkgInstalled.Add(after).UnixNano()); got != want {
 			t.Errorf("%s after the unpacking: %t", after, got)
 		}
 	}

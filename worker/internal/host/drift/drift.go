@@ -1,5 +1,5 @@
 // Package drift collects problems with a worker's setup of its host, such as a fence, that something has changed and
-// the worker cannot repair. Heartbeats carry the list, and `drover health` shows it. Start with Board.
+// the worker cannot repair. Heartbeats carry the list, and `drover health` shows it. Start with DriftBoard.
 package drift
 
 import (
@@ -15,16 +15,16 @@ import (
 	"drover/internal/wait"
 )
 
-// Every is the interval between two checks. Together with a heartbeat, it stays within the 5 s that the manual
+// DriftEvery is the interval between two checks. Together with a heartbeat, it stays within the 5 s that the manual
 // promises.
-const Every = time.Second
+const DriftEvery = time.Second
 
 // most limits how many problems a host reports. Further problems appear as older ones are fixed.
 const most = 32
 
-// Board has a host's present problems, by the check that has found them. It is safe for concurrent use. A nil Board
+// DriftBoard has a host's present problems, by the check that has found them. It is safe for concurrent use. A nil DriftBoard
 // keeps nothing.
-type Board struct {
+type DriftBoard struct {
 	Log *slog.Logger
 
 	mu sync.Mutex
@@ -40,7 +40,7 @@ func Unrepaired(what string, err error) reason.Reason {
 
 // Set replaces the problems of one check; without any it clears them. A problem that was there already, by its text,
 // keeps the time when it began. A new one is logged.
-func (b *Board) Set(check string, problems ...reason.Reason) {
+func (b *DriftBoard) Set(check string, problems ...reason.Reason) {
 	if b == nil {
 		return
 	}
@@ -63,10 +63,10 @@ func (b *Board) Set(check string, problems ...reason.Reason) {
 	}
 }
 
-// Watch runs a check until ctx is done: at once, and then after each pause of Every. The check repairs what it can, and
+// Watch runs a check until ctx is done: at once, and then after each pause of DriftEvery. The check repairs what it can, and
 // returns the problems that remain.
-func (b *Board) Watch(ctx context.Context, name string, check func(context.Context) []reason.Reason) {
-	for ; ctx.Err() == nil; wait.Sleep(ctx, Every) {
+func (b *DriftBoard) Watch(ctx context.Context, name string, check func(context.Context) []reason.Reason) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, DriftEvery) {
 		if problems := check(ctx); ctx.Err() == nil {
 			b.Set(name, problems...)
 		}
@@ -74,7 +74,7 @@ func (b *Board) Watch(ctx context.Context, name string, check func(context.Conte
 }
 
 // All returns the problems in a fixed order, the oldest first.
-func (b *Board) All() (all []reason.Reason) {
+func (b *DriftBoard) All() (all []reason.Reason) {
 	if b == nil {
 		return nil
 	}

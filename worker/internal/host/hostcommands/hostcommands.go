@@ -46,8 +46,8 @@ var environment = []string{
 	"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive",
 }
 
-// Runner runs commands on one host.
-type Runner struct {
+// commandRunner runs commands on one host.
+type commandRunner struct {
 	Dir  string // survives a reboot
 	Boot string // the host's boot id
 	Dpkg string // dpkg's database; "" is the host's
@@ -61,7 +61,7 @@ type Runner struct {
 }
 
 // Order starts or refuses an order with a new ID, and returns the state of that ID's command.
-func (r *Runner) Order(o api.CommandOrder) (api.CommandState, error) {
+func (r *commandRunner) Order(o api.CommandOrder) (api.CommandState, error) {
 	if err := workload.ValidName("order", o.ID); err != nil {
 		return api.CommandState{}, err
 	}
@@ -89,7 +89,7 @@ func (r *Runner) Order(o api.CommandOrder) (api.CommandState, error) {
 
 // Close notes an orderly shutdown for a command that has not exited. Only that tells, after the next boot, a reboot that
 // has cut the command short from a crash. Call it when the worker ends.
-func (r *Runner) Close() {
+func (r *commandRunner) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all, _ := os.ReadDir(r.Dir) // it is not there before the first order
@@ -102,7 +102,7 @@ func (r *Runner) Close() {
 }
 
 // noteShutdown writes downFile if the host is shutting down, in the boot in which the command of dir began.
-func (r *Runner) noteShutdown(dir string) {
+func (r *commandRunner) noteShutdown(dir string) {
 	order, _ := os.ReadFile(filepath.Join(dir, orderFile)) // without it, the command counts as failed
 	if !strings.Contains(string(order), "\nboot: "+r.Boot+"\n") || !r.ShuttingDown() {
 		return
@@ -113,7 +113,7 @@ func (r *Runner) noteShutdown(dir string) {
 }
 
 // decide makes the order's directory, and begins the command if it may run.
-func (r *Runner) decide(o api.CommandOrder, dir string) error {
+func (r *commandRunner) decide(o api.CommandOrder, dir string) error {
 	files := map[string]string{orderFile: fmt.Sprintf("by: %s\nboot: %s\ncommand: %s\n", o.By, o.Boot, o.Command)}
 	if o.Withdraw {
 		files[notRunFile] = ""
@@ -135,7 +135,7 @@ func (r *Runner) decide(o api.CommandOrder, dir string) error {
 	return nil
 }
 
-func (r *Runner) mayBegin(o api.CommandOrder) error {
+func (r *commandRunner) mayBegin(o api.CommandOrder) error {
 	if o.Boot != r.Boot {
 		return errors.New("it has booted since it was drained")
 	}

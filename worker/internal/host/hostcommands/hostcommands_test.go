@@ -14,14 +14,14 @@ import (
 )
 
 // worker returns the runner of a worker that has just started.
-func worker(dir, boot string) *Runner {
-	return &Runner{
+func worker(dir, boot string) *commandRunner {
+	return &commandRunner{
 		Dir: dir, Boot: boot, Objection: func() error { return nil }, ShuttingDown: func() bool { return false },
 		Log: slog.New(slog.DiscardHandler),
 	}
 }
 
-func order(t *testing.T, r *Runner, o api.CommandOrder) api.CommandState {
+func order(t *testing.T, r *commandRunner, o api.CommandOrder) api.CommandState {
 	t.Helper()
 	st, err := r.Order(o)
 	if err != nil {
@@ -31,7 +31,7 @@ func order(t *testing.T, r *Runner, o api.CommandOrder) api.CommandState {
 }
 
 // finish gives an order and returns its state once the command has ended.
-func finish(t *testing.T, r *Runner, o api.CommandOrder) api.CommandState {
+func finish(t *testing.T, r *commandRunner, o api.CommandOrder) api.CommandState {
 	t.Helper()
 	order(t, r, o)
 	f, err := os.Open(filepath.Join(r.Dir, o.ID))

@@ -14,7 +14,7 @@ import (
 )
 
 // packages lists the installed packages, each with its version on a line.
-func (r *Runner) packages() string {
+func (r *commandRunner) packages() string {
 	var text strings.Builder
 	for line := range strings.Lines(r.askDpkg("${db:Status-Status} ${binary:Package} ${Version}\n")) {
 		if state, rest, _ := strings.Cut(line, " "); state != "config-files" && state != "not-installed" {
@@ -25,14 +25,14 @@ func (r *Runner) packages() string {
 }
 
 // hasHalfInstalled reports whether dpkg was interrupted: a package is only unpacked, say, or waits for its triggers.
-func (r *Runner) hasHalfInstalled() bool {
+func (r *commandRunner) hasHalfInstalled() bool {
 	return slices.ContainsFunc(strings.Fields(r.askDpkg("${db:Status-Status}\n")), func(state string) bool {
 		return state != "installed" && state != "config-files" && state != "not-installed"
 	})
 }
 
 // askDpkg prints each package in a format of dpkg-query(1). A host without dpkg has none.
-func (r *Runner) askDpkg(format string) string {
+func (r *commandRunner) askDpkg(format string) string {
 	all, _ := exec.Command("dpkg-query", "--admindir", cmp.Or(r.Dpkg, "/var/lib/dpkg"), "--show", "--showformat", format).Output()
 	return string(all)
 }
@@ -40,7 +40,7 @@ func (r *Runner) askDpkg(format string) string {
 // patched lists the packages that a finished command has changed: first has as many lines as fit into
 // api.CommandState.Patched, and all is the total number. The list is computed once and saved, so that later upgrades do
 // not count.
-func (r *Runner) patched(dir string) (first string, all int) {
+func (r *commandRunner) patched(dir string) (first string, all int) {
 	text, err := os.ReadFile(filepath.Join(dir, changeFile))
 	if err != nil {
 		before, _ := os.ReadFile(filepath.Join(dir, beforeFile)) // an earlier release has kept none

@@ -27,9 +27,9 @@ var transientDirs = []string{
 	"/var/lib/containers/storage/overlay-containers", "/var/lib/docker/containers", "/var/lib/docker/overlay2", "/var/lib/kubelet/pods",
 }
 
-// Mounts lists the host mount points that a tree sees, outermost first. apart names directories whose mounts are
+// HostMounts lists the host mount points that a tree sees, outermost first. apart names directories whose mounts are
 // omitted.
-func Mounts(s workload.Spec, apart ...string) ([]string, error) {
+func HostMounts(s workload.Spec, apart ...string) ([]string, error) {
 	if !s.SeesMounts() {
 		return nil, nil
 	}
@@ -53,14 +53,14 @@ func visible(s workload.Spec, host mounts.Table, apart []string) (paths []string
 	return paths
 }
 
-// Held are file systems of this host that are about to be mounted for a tree.
-type Held struct {
+// HeldHostMounts are file systems of this host that are about to be mounted for a tree.
+type HeldHostMounts struct {
 	paths []string
 	dirs  []int
 }
 
-// Hold opens the mounts at paths, skipping any that have disappeared.
-func Hold(paths []string) (h Held, err error) {
+// HoldHostMounts opens the mounts at paths, skipping any that have disappeared.
+func HoldHostMounts(paths []string) (h HeldHostMounts, err error) {
 	for _, path := range paths {
 		dir, err := mounts.Bare(path)
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EACCES) || errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ESTALE) {
@@ -72,21 +72,21 @@ func Hold(paths []string) (h Held, err error) {
 		}
 		if err != nil {
 			h.Close()
-			return Held{}, errs.New(errs.Failed, "take hold of what is mounted at %s: %w", path, err)
+			return HeldHostMounts{}, errs.New(errs.Failed, "take hold of what is mounted at %s: %w", path, err)
 		}
 	}
 	return h, nil
 }
 
 // Close closes the handles. Mounts already made stay.
-func (h Held) Close() {
+func (h HeldHostMounts) Close() {
 	for _, dir := range h.dirs {
 		unix.Close(dir)
 	}
 }
 
 // ReadOnly makes the held mounts read-only.
-func (h Held) ReadOnly() error {
+func (h HeldHostMounts) ReadOnly() error {
 	for i, dir := range h.dirs {
 		if err := unix.MountSetattr(dir, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
 			return errs.New(errs.Failed, "make %s read-only for a service: %w", h.paths[i], err)
@@ -97,7 +97,7 @@ func (h Held) ReadOnly() error {
 
 // Mount attaches the held mounts in the calling thread's namespace. It skips any that would cover a mount in seen, or
 // whose directory is missing.
-func (h Held) Mount(seen mounts.Table) error {
+func (h HeldHostMounts) Mount(seen mounts.Table) error {
 	for i, path := range h.paths {
 		if slices.ContainsFunc(seen, func(m *mountinfo.Info) bool { return mounts.Below(path, m.Mountpoint) }) {
 			continue
@@ -115,7 +115,7 @@ func (h Held) Mount(seen mounts.Table) error {
 }
 
 // MountFor attaches the held mounts for a restored tree that does not run yet. pid is its first process.
-func (h Held) MountFor(pid int) error {
+func (h HeldHostMounts) MountFor(pid int) error {
 	if len(h.paths) == 0 {
 		return nil
 	}

@@ -70,7 +70,7 @@ func TestTheHostsMountsAreToldFromTheTreesOwn(t *testing.T) {
 `
 	s := workload.Spec{Kind: workload.Run, Tmp: workload.Own, Volumes: []workload.Volume{{Host: "/srv/data", Inside: "/data"}}}
 	// What the host has unmounted is still its own if a tree cannot make it; /opt was a disk on the host that the tree comes from.
-	if got := strings.Join(Common(s, table(t, tree), table(t, host)), " "); got != "/run /srv /opt /srv/gone" {
+	if got := strings.Join(CommonHostMounts(s, table(t, tree), table(t, host)), " "); got != "/run /srv /opt /srv/gone" {
 		t.Errorf("the host's are %q", got)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Of lists the paths of the mounts that a tree shares with its host. pid is the tree's first process.
-func Of(s workload.Spec, pid int) (paths []string, err error) {
+// HostMountsOf lists the paths of the mounts that a tree shares with its host. pid is the tree's first process.
+func HostMountsOf(s workload.Spec, pid int) (paths []string, err error) {
 	if !s.SeesMounts() {
 		return nil, nil
 	}
@@ -26,12 +26,12 @@ func Of(s workload.Spec, pid int) (paths []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return Common(s, tree, host), nil
+	return CommonHostMounts(s, tree, host), nil
 }
 
-// Common lists the tree's mounts that show what the host has at the same path. An in-memory file system that the host
+// CommonHostMounts lists the tree's mounts that show what the host has at the same path. An in-memory file system that the host
 // has since unmounted counts as the tree's own, because only the tree still has it.
-func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
+func CommonHostMounts(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	known := map[device]bool{}
 	var rest []*mountinfo.Info
 	volumes := slices.DeleteFunc(slices.Clone(tree), func(m *mountinfo.Info) bool { return !isVolume(s, m.Mountpoint) })
@@ -92,8 +92,8 @@ type device struct{ major, minor int }
 
 func deviceOf(m *mountinfo.Info) device { return device{m.Major, m.Minor} }
 
-// External returns the dump options that mark these mounts as the host's.
-func External(paths []string) (all []string) {
+// ExternalHostMounts returns the dump options that mark these mounts as the host's.
+func ExternalHostMounts(paths []string) (all []string) {
 	for _, path := range paths {
 		all = append(all, "mnt["+path+"]:"+engine.SamePath+path)
 	}

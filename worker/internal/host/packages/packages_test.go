@@ -51,7 +51,7 @@ func installed(t *testing.T) dpkg.Database {
 			t.Fatal(err)
 		}
 	}
-	return dpkg.Read(root)
+	return dpkg.ReadDatabase(root)
 }
 
 func TestAllIsChosenThatAptWouldNotBringExceptTheHostsIdentity(t *testing.T) {

@@ -11,14 +11,14 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Processes lists the host's processes, except init, kernel threads, drover's own, and those in cgroups for which
+// unmanagedProcesses lists the host's processes, except init, kernel threads, drover's own, and those in cgroups for which
 // managed returns true.
-func Processes(managed func(cgroup string) bool) (all []Process, err error) {
+func unmanagedProcesses(managed func(cgroup string) bool) (all []unmanagedProcess, err error) {
 	pids, err := proc.All()
 	if err != nil {
 		return nil, errs.New(errs.Failed, "list processes: %w", err)
 	}
-	listening := map[string]map[uint64]Port{} // by network namespace and inode
+	listening := map[string]map[uint64]listeningPort{} // by network namespace and inode
 	for _, pid := range pids {
 		st, err := proc.Stat(pid)
 		if err != nil || pid == 1 || st.Kernel || st.Zombie() && st.Threads < 2 {
@@ -28,7 +28,7 @@ func Processes(managed func(cgroup string) bool) (all []Process, err error) {
 		if err != nil || managed(group) || isDrover(pid) {
 			continue
 		}
-		p, network := Process{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}, proc.Namespace(pid, "net")
+		p, network := unmanagedProcess{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}, proc.Namespace(pid, "net")
 		if len(listening[network]) == 0 { // also retries if the previous process ended while its tables were read
 			listening[network] = listeners(pid)
 		}

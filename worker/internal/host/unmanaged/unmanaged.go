@@ -1,6 +1,6 @@
 // Package unmanaged finds the services on a host that drover does not manage: systemd units, containers, and other
 // programs that listen on a port. It reads cgroups and /proc, so it also finds programs that no service manager lists.
-// Start with Host.
+// Start with hostSurvey.
 package unmanaged
 
 import (
@@ -15,20 +15,20 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Process is a living process that is neither drover's nor a workload's.
-type Process struct {
+// unmanagedProcess is a living process that is neither drover's nor a workload's.
+type unmanagedProcess struct {
 	Pid, Parent int
 	Comm        string
 	Cgroup      string // below the mount point
-	Ports       []Port
+	Ports       []listeningPort
 	// Monitors is, for a conmon process, the id of the container whose streams and published ports it holds. Otherwise
 	// it is "".
 	Monitors string
 }
 
-// Host holds the facts about a host from which Services works out its services.
-type Host struct {
-	Processes []Process
+// hostSurvey holds the facts about a host from which Services works out its services.
+type hostSurvey struct {
+	Processes []unmanagedProcess
 	// Systemd says that the units in the cgroups' names exist. Jobs are those that run once and are not done yet.
 	Systemd bool
 	Jobs    map[string]bool
@@ -53,17 +53,17 @@ var (
 )
 
 // Services returns the host's services by name.
-func (h Host) Services() (all []workerapi.Service) {
-	byPid, members := map[int]Process{}, map[workerapi.ServiceKind]map[string][]Process{}
-	add := func(kind workerapi.ServiceKind, key string, p Process) {
+func (h hostSurvey) Services() (all []workerapi.Service) {
+	byPid, members := map[int]unmanagedProcess{}, map[workerapi.ServiceKind]map[string][]unmanagedProcess{}
+	add := func(kind workerapi.ServiceKind, key string, p unmanagedProcess) {
 		if members[kind] == nil {
-			members[kind] = map[string][]Process{}
+			members[kind] = map[string][]unmanagedProcess{}
 		}
 		members[kind][key] = append(members[kind][key], p)
 	}
 	ofContainers := map[string]bool{} // units that only run a container
 	for _, p := range h.Processes {
-		if unit := h.unitOf(p); p.Monitors != "" && !launcher.MatchString(unit) && !slices.ContainsFunc(h.Processes, func(o Process) bool {
+		if unit := h.unitOf(p); p.Monitors != "" && !launcher.MatchString(unit) && !slices.ContainsFunc(h.Processes, func(o unmanagedProcess) bool {
 			return h.unitOf(o) == unit && o.Monitors == "" && containerOf(o) == "" && len(o.Ports) > 0
 		}) {
 			ofContainers[unit] = true
@@ -101,15 +101,15 @@ func (h Host) Services() (all []workerapi.Service) {
 
 // userUnits returns the services of users' own systemd, as "user-1000/bot.service". It leaves out those that are listed as a
 // program with a port, or as a container.
-func (h Host) userUnits() (all []workerapi.Service) {
-	members := map[string][]Process{}
+func (h hostSurvey) userUnits() (all []workerapi.Service) {
+	members := map[string][]unmanagedProcess{}
 	for _, p := range h.Processes {
 		if m := userUnit.FindStringSubmatch(p.Cgroup); m != nil && !userHelper.MatchString(m[2]) && !healthCheck.MatchString(m[2]) {
 			members[m[1]+"/"+m[2]] = append(members[m[1]+"/"+m[2]], p)
 		}
 	}
 	for name, ps := range members {
-		if !slices.ContainsFunc(ps, func(p Process) bool { return len(p.Ports) > 0 || containerOf(p) != "" }) {
+		if !slices.ContainsFunc(ps, func(p unmanagedProcess) bool { return len(p.Ports) > 0 || containerOf(p) != "" }) {
 			all = append(all, workerapi.Service{Name: name, Kind: workerapi.ServiceUnit, Pid: topmost(ps)})
 		}
 	}
@@ -117,7 +117,7 @@ func (h Host) userUnits() (all []workerapi.Service) {
 }
 
 // service describes the service that these processes make up. ok is false if it is none after all.
-func (h Host) service(kind workerapi.ServiceKind, key string, ps []Process, byPid map[int]Process) (s workerapi.Service, ok bool) {
+func (h hostSurvey) service(kind workerapi.ServiceKind, key string, ps []unmanagedProcess, byPid map[int]unmanagedProcess) (s workerapi.Service, ok bool) {
 	ports := portsOf(ps)
 	s = workerapi.Service{Name: key, Kind: kind, Pid: topmost(ps)}
 	for _, p := range ports {
@@ -147,7 +147,7 @@ func (h Host) service(kind workerapi.ServiceKind, key string, ps []Process, byPi
 }
 
 // unitOf returns the unit of the host's systemd that has a process, or "".
-func (h Host) unitOf(p Process) string {
+func (h hostSurvey) unitOf(p unmanagedProcess) string {
 	if m := unitGroup.FindStringSubmatch(p.Cgroup); h.Systemd && m != nil {
 		return strings.TrimPrefix(m[1], "_") // systemd's escape of names that the kernel uses
 	}
@@ -155,7 +155,7 @@ func (h Host) unitOf(p Process) string {
 }
 
 // containerOf returns the manager and the id or name of the container that a process belongs to, as "podman:ID", or "".
-func containerOf(p Process) string {
+func containerOf(p unmanagedProcess) string {
 	if p.Monitors != "" {
 		return workload.Podman + ":" + p.Monitors
 	}
@@ -177,10 +177,10 @@ func containerOf(p Process) string {
 
 // rootOf returns the first process of a listener's program: it goes up while the parent is the same program or has the
 // same socket. So the workers of a server count as one, and neither a shell nor sshd owns what it has started.
-func rootOf(p Process, byPid map[int]Process) Process {
+func rootOf(p unmanagedProcess, byPid map[int]unmanagedProcess) unmanagedProcess {
 	for range len(byPid) {
 		parent, ok := byPid[p.Parent]
-		shares := slices.ContainsFunc(parent.Ports, func(port Port) bool { return slices.Contains(p.Ports, port) })
+		shares := slices.ContainsFunc(parent.Ports, func(port listeningPort) bool { return slices.Contains(p.Ports, port) })
 		if !ok || parent.Cgroup != p.Cgroup || parent.Comm != p.Comm && !shares {
 			break
 		}
@@ -190,7 +190,7 @@ func rootOf(p Process, byPid map[int]Process) Process {
 }
 
 // topmost returns the lowest pid among the processes whose parent is none of them. Monitors do not count.
-func topmost(ps []Process) (pid int) {
+func topmost(ps []unmanagedProcess) (pid int) {
 	in := map[int]int{}
 	for _, p := range ps {
 		if p.Monitors == "" {
@@ -205,11 +205,11 @@ func topmost(ps []Process) (pid int) {
 	return 0
 }
 
-func portsOf(ps []Process) (all []Port) {
+func portsOf(ps []unmanagedProcess) (all []listeningPort) {
 	for _, p := range ps {
 		all = append(all, p.Ports...)
 	}
-	slices.SortFunc(all, func(a, b Port) int {
+	slices.SortFunc(all, func(a, b listeningPort) int {
 		return cmp.Or(cmp.Compare(a.At.Port(), b.At.Port()), strings.Compare(a.String(), b.String()))
 	})
 	return all

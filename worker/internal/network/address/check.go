@@ -77,11 +77,11 @@ type subject struct {
 func (c *Checker) Check(ctx context.Context, all []Address) (problems []reason.Reason) {
 	changed := c.changes.Occurred() || c.again
 	subjects := c.subjects(all)
-	var host *network.State
+	var hostName *network.State
 	var fences map[netip.Addr]bool
 	if changed && len(subjects) > 0 {
 		var err error
-		if host, err = network.ReadState(); err == nil {
+		if hostName, err = network.ReadState(); err == nil {
 			fences, err = network.HostFences()
 		}
 		if err != nil {
@@ -93,7 +93,7 @@ func (c *Checker) Check(ctx context.Context, all []Address) (problems []reason.R
 	var repairs errgroup.Group
 	repairs.SetLimit(repairsAtOnce)
 	for _, s := range subjects {
-		if found := s.damages(host, fences); len(found) > 0 {
+		if found := s.damages(hostName, fences); len(found) > 0 {
 			repairs.Go(func() error {
 				done, problem := s.repair(ctx, found)
 				mu.Lock()

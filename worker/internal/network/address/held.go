@@ -20,7 +20,7 @@ func (a held) Fence(ctx context.Context) error      { return network.Fence(ctx, 
 func (a held) Publish(ctx context.Context) error    { return a.publish(ctx, "", func() {}) }
 
 func (a held) Attach(ctx context.Context, fenced bool) error {
-	if err := bootaddress.Forget(a.Addr()); err != nil {
+	if err := bootaddress.forgetAtBoot(a.Addr()); err != nil {
 		return err
 	}
 	if fenced {
@@ -47,7 +47,7 @@ func (a held) Attach(ctx context.Context, fenced bool) error {
 // shield keeps the network's manager from removing the address. If that fails, a Checker still puts the address back.
 func (a held) shield() {
 	index, _ := network.HolderLink("", a.Addr())
-	if err := netconfig.KeepForeign(index, a.Addr()); err != nil {
+	if err := netconfig.keepForeign(index, a.Addr()); err != nil {
 		a.host.Log.Warn("the network's manager may remove a workload's address for a moment", "workload", a.workload, "error", err)
 	}
 }

@@ -37,9 +37,9 @@ func filesOf(addr netip.Addr) (unit, enabling string) {
 	return filepath.Join(units, name), filepath.Join(units, "multi-user.target.wants", name)
 }
 
-// Keep has each boot add an address to a link, before the unit before starts, which may be "". It returns the path of the
+// KeepAtBoot has each boot add an address to a link, before the unit before starts, which may be "". It returns the path of the
 // unit that does so.
-func Keep(address netip.Prefix, link, before string) (string, error) {
+func KeepAtBoot(address netip.Prefix, link, before string) (string, error) {
 	ip, err := exec.LookPath("ip")
 	if err != nil {
 		return "", errs.New(errs.Refused, "the host lacks the program ip")
@@ -56,9 +56,9 @@ func Keep(address netip.Prefix, link, before string) (string, error) {
 	return unit, errs.WrapAs(errs.Failed, err, "write %s", unit)
 }
 
-// Forget undoes Keep, so that no boot adds an address that may have moved away by then. It leaves a unit of that name
+// forgetAtBoot undoes KeepAtBoot, so that no boot adds an address that may have moved away by then. It leaves a unit of that name
 // alone which somebody else has written.
-func Forget(addr netip.Addr) error {
+func forgetAtBoot(addr netip.Addr) error {
 	unit, enabling := filesOf(addr)
 	heading, _, _ := strings.Cut(unitText, ".")
 	if text, _ := os.ReadFile(unit); !strings.HasPrefix(string(text), heading) { // usually there is none

@@ -7,13 +7,13 @@ import (
 	"net/netip"
 )
 
-// Of returns the checksum of a message of TCP, UDP or ICMPv6, in which that field is zero.
-func Of(from, to netip.Addr, protocol byte, message []byte) uint16 {
-	return ^Add(Pseudo(append(from.AsSlice(), to.AsSlice()...), protocol, len(message)), message)
+// Checksum returns the checksum of a message of TCP, UDP or ICMPv6, in which that field is zero.
+func Checksum(from, to netip.Addr, protocol byte, message []byte) uint16 {
+	return ^AddToChecksum(PseudoHeaderSum(append(from.AsSlice(), to.AsSlice()...), protocol, len(message)), message)
 }
 
-// Add adds the 16-bit words of b to a sum. Only the last part of a message may have an odd length.
-func Add(sum uint16, b []byte) uint16 {
+// AddToChecksum adds the 16-bit words of b to a sum. Only the last part of a message may have an odd length.
+func AddToChecksum(sum uint16, b []byte) uint16 {
 	// The sum does not depend on the order of the bytes in a word, or on the words' width, if carries are added back.
 	total := uint64(bits.ReverseBytes16(sum))
 	for ; len(b) >= 32; b = b[32:] {
@@ -38,7 +38,7 @@ func Add(sum uint16, b []byte) uint16 {
 	return bits.ReverseBytes16(uint16(total))
 }
 
-// Pseudo returns the sum of the pseudo header of a message. addresses has its source and its destination.
-func Pseudo(addresses []byte, protocol byte, length int) uint16 {
-	return Add(Add(0, addresses), []byte{0, protocol, byte(length >> 8), byte(length)})
+// PseudoHeaderSum returns the sum of the pseudo header of a message. addresses has its source and its destination.
+func PseudoHeaderSum(addresses []byte, protocol byte, length int) uint16 {
+	return AddToChecksum(AddToChecksum(0, addresses), []byte{0, protocol, byte(length >> 8), byte(length)})
 }

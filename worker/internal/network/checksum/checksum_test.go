@@ -17,7 +17,7 @@ func TestTheSumIsThatOfTheWordsOneByOne(t *testing.T) {
 			want += uint32(v) << (8 * (1 - i%2))
 			want = want>>16 + want&0xffff
 		}
-		if got := Add(start, b); got != uint16(want) {
+		if got := AddToChecksum(start, b); got != uint16(want) {
 			t.Errorf("the sum is %#x and not %#x", got, want)
 		}
 	})

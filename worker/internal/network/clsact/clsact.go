@@ -84,7 +84,7 @@ func with(link int, do func(qdisc) error) error {
 }
 
 func (q *qdisc) read() error {
-	kinds, err := list(q.conn)
+	kinds, err := listClsact(q.conn)
 	if q.kind = kinds[q.link]; q.kind == "" || err != nil {
 		return err
 	}
@@ -108,8 +108,8 @@ func (q *qdisc) read() error {
 	return nil
 }
 
-// list returns the kinds of the clsact and ingress qdiscs, by link. A link can have only one of the two.
-func list(c *rawnl.Conn) (map[int]string, error) {
+// listClsact returns the kinds of the clsact and ingress qdiscs, by link. A link can have only one of the two.
+func listClsact(c *rawnl.Conn) (map[int]string, error) {
 	all, err := c.Dump(unix.RTM_GETQDISC, make([]byte, sizeofTcmsg))
 	kinds := map[int]string{}
 	for _, body := range all {
@@ -135,9 +135,9 @@ func (q qdisc) filterBody(id ebpf.ProgramID, options ...rawnl.Attr) []byte {
 	return a.Encode(q.header(ownHandle|uint32(id), egress, priority<<16|allProtocols))
 }
 
-// Attach adds prog as a link's first egress filter, under id. purpose becomes part of the filter's name. The error is
+// AttachClsact adds prog as a link's first egress filter, under id. purpose becomes part of the filter's name. The error is
 // errs.Refused if the link's own setup leaves no room for that.
-func Attach(link int, id ebpf.ProgramID, purpose string, prog *ebpf.Program) error {
+func AttachClsact(link int, id ebpf.ProgramID, purpose string, prog *ebpf.Program) error {
 	return with(link, func(q qdisc) error {
 		const create = unix.NLM_F_CREATE | unix.NLM_F_EXCL
 		var batch []rawnl.Message // one system call, so that a process that is killed leaves no qdisc without its mark
@@ -176,8 +176,8 @@ func (q qdisc) explain(err error) error {
 	return errs.Wrap(err, "add a tc filter, in the place of tcx (Linux 6.6)")
 }
 
-// Detach removes the filter id, if it is there. The qdisc goes with its last filter, if drover has added it.
-func Detach(link int, id ebpf.ProgramID) error {
+// detachClsact removes the filter id, if it is there. The qdisc goes with its last filter, if drover has added it.
+func detachClsact(link int, id ebpf.ProgramID) error {
 	return with(link, func(q qdisc) (err error) {
 		switch {
 		case !slices.ContainsFunc(q.filters, func(f filter) bool { return f.is(id) }):
@@ -209,14 +209,14 @@ func IsForeign(link int) (foreign bool, err error) {
 	return foreign, err
 }
 
-// Find returns the filters that were attached for a purpose, by link.
-func Find(purpose string) (map[int][]ebpf.ProgramID, error) {
+// FindClsact returns the filters that were attached for a purpose, by link.
+func FindClsact(purpose string) (map[int][]ebpf.ProgramID, error) {
 	c, err := rawnl.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	kinds, err := list(c)
+	kinds, err := listClsact(c)
 	found := map[int][]ebpf.ProgramID{}
 	for link := range kinds {
 		err = errors.Join(err, with(link, func(q qdisc) error {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// MostPorts is how many ports of a service are compared.
-	MostPorts = 512
+	// mostPorts is how many ports of a service are compared.
+	mostPorts = 512
 	// mostRanges is how many ranges of addresses an Access can have. Beyond that, the hosts must have the same.
 	mostRanges = 10_000
 )
@@ -82,7 +82,7 @@ type Service struct {
 type Access struct {
 	Address netip.Addr `json:"address,omitzero"`
 	Doors   []Reach    `json:"doors,omitempty"`
-	// Truncated says that the service has more than MostPorts.
+	// Truncated says that the service has more than mostPorts.
 	Truncated bool `json:"truncated,omitempty"`
 	HasRules  bool `json:"has_rules,omitempty"`
 }
@@ -107,8 +107,8 @@ type Reach struct {
 	Digest []byte `json:"digest,omitempty"`
 }
 
-// ParseAccess reads what another host has sent or stored.
-func ParseAccess(text []byte) (a Access, err error) {
+// parseAccess reads what another host has sent or stored.
+func parseAccess(text []byte) (a Access, err error) {
 	err = json.Unmarshal(text, &a)
 	for _, r := range a.Doors {
 		isOfVersion := func(addr netip.Addr) bool { return addr.IsValid() && addr.Is6() == r.V6 }
@@ -196,7 +196,7 @@ func (h *Host) doorsOf(s Service) (all []Reach, isTruncated bool) {
 	for _, l := range listeners {
 		port := Port{l.At.Port(), l.UDP}
 		for _, d := range s.doorsAt(l) {
-			if !ports[port] && len(ports) == MostPorts {
+			if !ports[port] && len(ports) == mostPorts {
 				return all, !l.MayBeClient
 			}
 			ports[port] = true

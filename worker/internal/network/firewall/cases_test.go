@@ -144,7 +144,7 @@ func TestAProbeToADoorBehindALinkMeetsOnlyWhatComesBeforeRouting(t *testing.T) {
 }
 
 func TestAGuardOutlastsAFlushAndLetsAnswersIn(t *testing.T) {
-	s, closed := newSite(t), ClientsIn(netip.MustParsePrefix("192.0.2.0/24"))
+	s, closed := newSite(t), clientsIn(netip.MustParsePrefix("192.0.2.0/24"))
 	for i := range mostRanges - 1 {
 		closed = append(closed, clientsAt(netip.AddrFrom4([4]byte{200, byte(i / 256), byte(i), 1}))...)
 	}
@@ -195,7 +195,7 @@ func TestSetsOfClientsAgreeWithTheirMembers(t *testing.T) {
 			"union":    {a.Union(b), those(func(inX, inY bool) bool { return inX || inY })},
 			"within":   {a.Within(b), those(func(inX, inY bool) bool { return inX && inY })},
 			"minus":    {a.Minus(b), those(func(inX, inY bool) bool { return inX && !inY })},
-			"prefixes": {ClientsIn(a.prefixes()...), a},
+			"prefixes": {clientsIn(a.prefixes()...), a},
 		} {
 			if !slices.Equal(pair[0], pair[1]) {
 				r.Errorf("%s: %v, not %v", name, []Range(pair[0]), []Range(pair[1]))

@@ -14,8 +14,8 @@ type Range struct{ First, Last netip.Addr }
 // Clients is a set of addresses. Its ranges are sorted, and neither overlap nor touch. No method changes it.
 type Clients []Range
 
-// ClientsIn returns the addresses of some prefixes.
-func ClientsIn(prefixes ...netip.Prefix) Clients {
+// clientsIn returns the addresses of some prefixes.
+func clientsIn(prefixes ...netip.Prefix) Clients {
 	var all []Range
 	for _, p := range prefixes {
 		all = append(all, Range{p.Masked().Addr(), lastOf(p)})
@@ -33,7 +33,7 @@ func clientsAt(addresses ...netip.Addr) Clients {
 
 func mustClients(prefixes ...string) (all Clients) {
 	for _, p := range prefixes {
-		all = all.Union(ClientsIn(netip.MustParsePrefix(p)))
+		all = all.Union(clientsIn(netip.MustParsePrefix(p)))
 	}
 	return all
 }

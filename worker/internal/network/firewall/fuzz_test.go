@@ -13,7 +13,7 @@ func FuzzParseAccess(f *testing.F) {
 		h.chains = append(h.chains, &chain{family: layout4.family, table: "own", name: "base", hook: hook, drops: hook > 0})
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		a, err := ParseAccess(text)
+		a, err := parseAccess(text)
 		if err != nil {
 			return
 		}

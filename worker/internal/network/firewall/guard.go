@@ -31,7 +31,7 @@ type Guard struct {
 // Set replaces all closures at once. Without any it removes the tables.
 func (g *Guard) Set(all Closures) error {
 	var twin *nft.Twin
-	err := Enforce(all)
+	err := enforce(all)
 	if err == nil && len(all) > 0 {
 		twin, err = nft.NewTwin([]*nftables.Table{guardTable}, func(c *nftables.Conn, own []*nftables.Table) ([]*nftables.Chain, error) {
 			chain, err := all.fill(c, own[0])
@@ -64,8 +64,8 @@ func (g *Guard) Close() {
 	g.twin = nil
 }
 
-// Enforce writes the table of a Guard, or removes it if there are no closures.
-func Enforce(all Closures) error {
+// enforce writes the table of a Guard, or removes it if there are no closures.
+func enforce(all Closures) error {
 	if rules, err := countRules(); err != nil || rules+len(all) == 0 {
 		return err
 	}

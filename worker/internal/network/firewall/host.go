@@ -202,7 +202,7 @@ func (h *Host) ways(v6 bool) []way {
 		for ; len(rest) > 0 && rest[0].by == first.by && rest[0].to.Bits() == first.to.Bits(); rest = rest[1:] {
 			prefixes = append(prefixes, rest[0].to)
 		}
-		clients := left.Within(ClientsIn(prefixes...))
+		clients := left.Within(clientsIn(prefixes...))
 		if len(clients) == 0 {
 			continue
 		}
@@ -280,7 +280,7 @@ func (h *Host) own() Clients {
 // tunnelled returns the clients that arrive through the tunnel of the cluster's networks.
 func (h *Host) tunnelled() (all Clients) {
 	for _, n := range h.networks {
-		all = all.Union(ClientsIn(n.Range, routes.HostRange(n.Range.Addr())))
+		all = all.Union(clientsIn(n.Range, routes.HostRange(n.Range.Addr())))
 	}
 	return all
 }

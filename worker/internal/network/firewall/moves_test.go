@@ -15,7 +15,7 @@ import (
 func (s *site) survey(h *server, service Service, carried []Closure) Access {
 	text, err := json.Marshal(s.read(h).Survey(s.t.Context(), service, carried))
 	must(s.t, err)
-	a, err := ParseAccess(text)
+	a, err := parseAccess(text)
 	must(s.t, err)
 	return a
 }
@@ -83,7 +83,7 @@ func (s *site) move(r *rapid.T, address netip.Addr, haveSameRules bool, sum *tal
 		r.Fatalf("a probe is lost, or has reached a socket: %+v", trials)
 	}
 	if len(closures) > 0 {
-		within(r, s.target.Host, func() error { return Enforce(Closures{"db": closures}) })
+		within(r, s.target.Host, func() error { return enforce(Closures{"db": closures}) })
 		sum.carried++
 	}
 

@@ -47,7 +47,7 @@ type Trial struct {
 	Passed bool
 }
 
-type probe struct {
+type trialProbe struct {
 	trial          int
 	client, server netip.Addr
 	by             *link
@@ -86,7 +86,7 @@ func (h *Host) beforeRouting() *Host {
 
 // try sends probes to some doors, and catches them at that priority among the chains for input.
 func (h *Host) try(ctx context.Context, doors []Reach, caughtAt nftables.ChainPriority) (trials []Trial, err error) {
-	var probes []probe
+	var probes []trialProbe
 	for _, r := range doors {
 		if some := h.probesOf(r, len(trials)); len(some) > 0 {
 			trials, probes = append(trials, Trial{Door: r.Door, Client: some[0].client, Link: some[0].by.name}), append(probes, some...)
@@ -126,10 +126,10 @@ func (h *Host) try(ctx context.Context, doors []Reach, caughtAt nftables.ChainPr
 }
 
 // probesOf chooses clients whose packets the host would accept, and that no rule would count against them.
-func (h *Host) probesOf(r Reach, trial int) (all []probe) {
+func (h *Host) probesOf(r Reach, trial int) (all []trialProbe) {
 	var unroutable Clients // the kernel drops a packet from an address of a cluster network that no service has
 	for _, n := range h.networks {
-		unroutable = unroutable.Union(ClientsIn(n.Range))
+		unroutable = unroutable.Union(clientsIn(n.Range))
 	}
 	for _, way := range h.ways(r.V6) {
 		servers := way.global(r.V6)
@@ -146,7 +146,7 @@ func (h *Host) probesOf(r Reach, trial int) (all []probe) {
 			}
 		}
 		for ; len(clients) > 0 && len(all) < probesOfDoor; clients = clients.Minus(clientsAt(all[len(all)-1].client)) {
-			all = append(all, probe{trial, clients[len(all)%len(clients)].Last, at.Address, way.link})
+			all = append(all, trialProbe{trial, clients[len(all)%len(clients)].Last, at.Address, way.link})
 		}
 		if len(all) > 0 {
 			break
@@ -207,7 +207,7 @@ func (c *catcher) close() {
 	_ = c.remove() // it only closes a socket
 }
 
-func (c *catcher) send(p probe, to Door, port uint16) error {
+func (c *catcher) send(p trialProbe, to Door, port uint16) error {
 	if c.taps[p.by] == nil {
 		tap, err := network.OpenTap("", int(p.by.index), p.by.mac)
 		if err != nil {
@@ -220,7 +220,7 @@ func (c *catcher) send(p probe, to Door, port uint16) error {
 }
 
 // frame returns a probe as an Ethernet frame.
-func (c *catcher) frame(p probe, to Door, port uint16) []byte {
+func (c *catcher) frame(p trialProbe, to Door, port uint16) []byte {
 	const hops, window = 64, 64240
 	ports, protocol := slices.Concat(rawnl.BE16(port), rawnl.BE16(to.Port)), byte(unix.IPPROTO_TCP)
 	segment := slices.Concat(ports, c.token, c.token, []byte{6 << 4, nft.SYN}, rawnl.BE16(window), make([]byte, 4), []byte{2, 4, 5, 180}) // MSS 1460
@@ -229,11 +229,11 @@ func (c *catcher) frame(p probe, to Door, port uint16) []byte {
 		segment, protocol, checksumAt = slices.Concat(ports, rawnl.BE16(12), make([]byte, 2), c.token), unix.IPPROTO_UDP, 6
 	}
 	ends, size := slices.Concat(p.client.AsSlice(), p.server.AsSlice()), uint16(len(segment))
-	binary.BigEndian.PutUint16(segment[checksumAt:], cmp.Or(checksum.Of(p.client, p.server, protocol, segment), 0xffff)) // zero would mean none
+	binary.BigEndian.PutUint16(segment[checksumAt:], cmp.Or(checksum.Checksum(p.client, p.server, protocol, segment), 0xffff)) // zero would mean none
 	etherType, header := uint16(unix.ETH_P_IPV6), slices.Concat([]byte{0x60, 0, 0, 0}, rawnl.BE16(size), []byte{protocol, hops}, ends)
 	if !to.V6 {
 		etherType, header = unix.ETH_P_IP, slices.Concat([]byte{0x45, 0}, rawnl.BE16(20+size), []byte{0, 0, 0x40, 0, hops, protocol, 0, 0}, ends)
-		binary.BigEndian.PutUint16(header[10:], ^checksum.Add(0, header))
+		binary.BigEndian.PutUint16(header[10:], ^checksum.AddToChecksum(0, header))
 	}
 	sender := []byte{2, 0, 0, 0, 0, 1}
 	return slices.Concat([]byte(p.by.mac), sender, rawnl.BE16(etherType), header, segment)

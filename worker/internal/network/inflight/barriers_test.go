@@ -6,7 +6,7 @@ import (
 )
 
 func TestAWorkerKnowsWhetherABarrierFellWhileNoneRan(t *testing.T) {
-	ownNetwork(t)
+	gateOwnNetwork(t)
 	b := Barrier{Workload: "web", TCP: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:80")}}
 	if err := b.Raise(); err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func TestAWorkerKnowsWhetherABarrierFellWhileNoneRan(t *testing.T) {
 	}
 	defer second.Close()
 	second.Resume(b, false)
-	if problems := second.Check(); len(problems) > 0 || len(must(b.count())) == 0 || !second.HasFallen("web") {
+	if problems := second.Check(); len(problems) > 0 || len(gateMust(b.count())) == 0 || !second.HasFallen("web") {
 		t.Errorf("after its repair: %v, fallen %v", problems, second.HasFallen("web"))
 	}
 	if err := second.Lift(b); err != nil || second.HasFallen("web") {

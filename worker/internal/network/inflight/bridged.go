@@ -16,14 +16,14 @@ type Bridged struct {
 }
 
 // isNear reports whether a socket of the container may lead to another member.
-func (b Bridged) isNear(s socket) bool { return slices.Contains(b.Near, s.Remote.Addr()) }
+func (b Bridged) isNear(s inFlightSocket) bool { return slices.Contains(b.Near, s.Remote.Addr()) }
 
 // closedOnHost lists the connections to the container that the host's programs have closed, and that are not over.
-func (b Bridged) closedOnHost() (all []socket, err error) {
+func (b Bridged) closedOnHost() (all []inFlightSocket, err error) {
 	if len(b.Own) == 0 {
 		return nil, nil
 	}
-	closing, err := list(closingStates)
+	closing, err := listInFlight(closingStates)
 	for _, s := range closing {
 		local := s.Remote.Addr().IsLoopback() || b.isNear(s)
 		published := local && slices.ContainsFunc(b.Published, func(at netip.AddrPort) bool { return at.Port() == s.Remote.Port() })

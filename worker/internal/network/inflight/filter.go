@@ -15,7 +15,7 @@ import (
 
 // dropRequests drops the SYNs for these listeners in the calling thread's network, until the closer is closed, this
 // process dies or lifetime has passed. Connections within a tree's own network pass: it may need them to finish others.
-func dropRequests(t Tree, listeners []socket, lifetime time.Duration) (io.Closer, error) {
+func dropRequests(t GatedTree, listeners []inFlightSocket, lifetime time.Duration) (io.Closer, error) {
 	return ownedTable("drover-gate-"+t.Name, func(c *nftables.Conn, table *nftables.Table) error {
 		return addRules(c, table, listeners, t.NetNS != "", lifetime)
 	})
@@ -36,7 +36,7 @@ func ownedTable(name string, fill func(*nftables.Conn, *nftables.Table) error) (
 }
 
 // addRules adds a rule for each address that is listened at, with a set of its ports whose elements expire.
-func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopback bool, lifetime time.Duration) error {
+func addRules(c *nftables.Conn, t *nftables.Table, listeners []inFlightSocket, passLoopback bool, lifetime time.Duration) error {
 	add := inputChain(c, t)
 	if passLoopback {
 		add(nft.FromLoopback, nft.Accept)

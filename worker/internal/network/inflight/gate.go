@@ -24,8 +24,8 @@ const (
 	pollEvery = 2 * time.Millisecond
 )
 
-// Tree says where a tree's sockets are.
-type Tree struct {
+// GatedTree says where a tree's sockets are.
+type GatedTree struct {
 	Name string
 	// NetNS is the path of its own network namespace, "" if it is in the host's.
 	NetNS string
@@ -39,26 +39,26 @@ type Tree struct {
 
 // Gate holds back new connections to one tree. It is used by one goroutine at a time. A nil Gate does nothing.
 type Gate struct {
-	tree      Tree
-	listeners []socket
+	tree      GatedTree
+	listeners []inFlightSocket
 	filter    io.Closer       // nil if the tree does not listen
 	givenUp   map[uint64]bool // cookies of the sockets that Drain timed out on
 	timeout   time.Duration
 }
 
-// Shut begins to hold back new connections to the ports that a tree listens on. The caller opens the gate again. It
+// ShutGate begins to hold back new connections to the ports that a tree listens on. The caller opens the gate again. It
 // returns nil for a tree that has no port in its host's network.
-func Shut(t Tree) (*Gate, error) { return shut(t, gateTime) }
+func ShutGate(t GatedTree) (*Gate, error) { return shut(t, gateTime) }
 
-func shut(t Tree, lifetime time.Duration) (*Gate, error) {
+func shut(t GatedTree, lifetime time.Duration) (*Gate, error) {
 	g := &Gate{tree: t, givenUp: map[uint64]bool{}, timeout: drainTime}
 	err := network.Within(t.NetNS, func() (err error) {
-		if g.listeners, err = list(1 << listening); err != nil {
+		if g.listeners, err = listInFlight(1 << listening); err != nil {
 			return err
 		}
 		if t.NetNS == "" {
 			own := inodesOf(t.Pids)
-			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.Inode] })
+			g.listeners = slices.DeleteFunc(g.listeners, func(s inFlightSocket) bool { return !own[s.Inode] })
 		}
 		if len(g.listeners) > 0 {
 			g.filter, err = dropRequests(t, g.listeners, lifetime)
@@ -91,7 +91,7 @@ func (g *Gate) Drain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		all = slices.DeleteFunc(all, func(s socket) bool {
+		all = slices.DeleteFunc(all, func(s inFlightSocket) bool {
 			return g.givenUp[s.Cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
 		})
 		if len(all) == 0 || waited >= g.timeout {
@@ -130,27 +130,27 @@ func (g *Gate) Stranded() (all, fresh int, err error) {
 
 // sockets lists the tree's listeners and those of its connections that may be in flight. It leaves out peers that have
 // stopped answering.
-func (g *Gate) sockets() (all []socket, err error) {
+func (g *Gate) sockets() (all []inFlightSocket, err error) {
 	states := uint32(1<<listening | 1<<synReceived)
 	if !g.tree.Stays {
 		states |= closingStates
 	}
 	err = network.Within(g.tree.NetNS, func() (err error) {
-		all, err = list(states)
+		all, err = listInFlight(states)
 		return err
 	})
 	for i, s := range all {
 		all[i].near = g.tree.Bridged.isNear(s)
 	}
 	if err == nil {
-		var onHost []socket
+		var onHost []inFlightSocket
 		onHost, err = g.tree.Bridged.closedOnHost()
 		all = append(all, onHost...)
 	}
 	if err != nil {
 		return nil, errs.New(errs.Failed, "list the connections of service %s: %w", g.tree.Name, err)
 	}
-	return slices.DeleteFunc(all, func(s socket) bool {
+	return slices.DeleteFunc(all, func(s inFlightSocket) bool {
 		return s.silent() || g.tree.NetNS == "" && !slices.ContainsFunc(g.listeners, s.isOf)
 	}), nil
 }

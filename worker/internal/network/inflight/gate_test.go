@@ -15,30 +15,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func must[T any](v T, err error) T {
+func gateMust[T any](v T, err error) T {
 	if err != nil {
 		panic(err) //nolint:forbidigo // it fails the test
 	}
 	return v
 }
 
-// ownNetwork moves the test's goroutine into a new network for good, and returns this process as a tree in it.
-func ownNetwork(t *testing.T) Tree {
+// gateOwnNetwork moves the test's goroutine into a new network for good, and returns this process as a tree in it.
+func gateOwnNetwork(t *testing.T) GatedTree {
 	t.Helper()
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatalf("this test needs root: %v", err)
 	}
-	if err := netlink.LinkSetUp(must(netlink.LinkByName("lo"))); err != nil {
+	if err := netlink.LinkSetUp(gateMust(netlink.LinkByName("lo"))); err != nil {
 		t.Fatal(err)
 	}
-	return Tree{Name: "web", Pids: []int{os.Getpid()}}
+	return GatedTree{Name: "web", Pids: []int{os.Getpid()}}
 }
 
 func listen(t *testing.T, address string) net.Listener {
 	var c net.ListenConfig
 	c.SetMultipathTCP(false)
-	l := must(c.Listen(t.Context(), "tcp", address))
+	l := gateMust(c.Listen(t.Context(), "tcp", address))
 	t.Cleanup(func() { l.Close() })
 	return l
 }
@@ -62,14 +62,14 @@ func drains(t *testing.T, g *Gate, within time.Duration) bool {
 }
 
 func TestAGateHoldsBackTheTreesConnectionsAloneAndLeavesNothing(t *testing.T) {
-	tree := ownNetwork(t)
+	tree := gateOwnNetwork(t)
 	for _, at := range []string{"127.0.0.1:80", "[::1]:81", ":82"} {
 		listen(t, at)
 	}
-	if must(Shut(Tree{Name: "other"})) != nil {
+	if gateMust(ShutGate(GatedTree{Name: "other"})) != nil {
 		t.Error("a tree without ports has a gate")
 	}
-	g := must(shut(tree, time.Hour))
+	g := gateMust(shut(tree, time.Hour))
 	for _, other := range []string{"127.0.0.2:80", "127.0.0.1:83"} {
 		if listen(t, other); !reaches(other, ever) {
 			t.Errorf("%s is not the tree's, and is held back", other)
@@ -84,26 +84,26 @@ func TestAGateHoldsBackTheTreesConnectionsAloneAndLeavesNothing(t *testing.T) {
 		}
 	}
 	g.Open() // which only closes a socket, as the death of the process does
-	if left := must(must(nftables.New()).ListTables()); len(left) > 0 || !reaches("127.0.0.1:80", ever) {
+	if left := gateMust(gateMust(nftables.New()).ListTables()); len(left) > 0 || !reaches("127.0.0.1:80", ever) {
 		t.Errorf("it was opened, and has left %v", left)
 	}
 }
 
 func TestAGateThatNobodyOpensExpires(t *testing.T) {
-	tree := ownNetwork(t)
+	tree := gateOwnNetwork(t)
 	listen(t, "127.0.0.1:80")
-	defer must(shut(tree, moment)).Open()
+	defer gateMust(shut(tree, moment)).Open()
 	if !reaches("127.0.0.1:80", ever) {
 		t.Error("it still holds connections back")
 	}
 }
 
 func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
-	tree := ownNetwork(t)
+	tree := gateOwnNetwork(t)
 	l := listen(t, "127.0.0.1:80")
-	client := must(net.Dial("tcp", "127.0.0.1:80"))
+	client := gateMust(net.Dial("tcp", "127.0.0.1:80"))
 	defer client.Close()
-	g := must(Shut(tree))
+	g := gateMust(ShutGate(tree))
 	defer g.Open()
 	stranded := func(wantAll, wantFresh int) {
 		t.Helper()
@@ -115,11 +115,11 @@ func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
 		t.Error("it does not wait for a connection to be accepted")
 	}
 	stranded(1, 1)
-	server := must(l.Accept())
+	server := gateMust(l.Accept())
 	if !drains(t, g, ever) {
 		t.Error("it waits for a connection that the tree has")
 	}
-	_ = must(server.(*net.TCPConn).SyscallConn()).Control(func(fd uintptr) {
+	_ = gateMust(server.(*net.TCPConn).SyscallConn()).Control(func(fd uintptr) {
 		for err := error(nil); !errors.Is(err, unix.EAGAIN); {
 			_, err = unix.Write(int(fd), make([]byte, 1<<20))
 		}
@@ -133,6 +133,6 @@ func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
 		t.Error("it does not give up a client that does not read")
 	}
 	stranded(1, 0)
-	must(io.Copy(io.Discard, client))
+	gateMust(io.Copy(io.Discard, client))
 	stranded(0, 0)
 }

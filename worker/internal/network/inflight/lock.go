@@ -12,9 +12,9 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Lock drops the TCP segments that pass the host's loopback to or from these listeners, until the result is closed or
+// LockPorts drops the TCP segments that pass the host's loopback to or from these listeners, until the result is closed or
 // this process dies. Those with CRIU's mark pass.
-func Lock(workload string, listeners []netip.AddrPort) (io.Closer, error) {
+func LockPorts(workload string, listeners []netip.AddrPort) (io.Closer, error) {
 	lock, err := ownedTable("drover-set-"+workload, func(c *nftables.Conn, t *nftables.Table) error { return addLock(c, t, listeners) })
 	return lock, errs.WrapAs(errs.Failed, err, "lock the loopback connections of service %s", workload)
 }

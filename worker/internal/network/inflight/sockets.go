@@ -16,39 +16,39 @@ const (
 // mostRetries is how many segments in a row a peer may leave unanswered and still be waited for.
 const mostRetries = 3
 
-// socket is a TCP socket that may be in flight.
-type socket struct {
+// inFlightSocket is a TCP socket that may be in flight.
+type inFlightSocket struct {
 	socktab.TCP
 	near bool // its peer may have been locked before it was closed; see Bridged
 }
 
 // queues reports whether connections wait for a listener to accept them. CRIU refuses such a listener.
-func (s socket) queues() bool { return s.State == listening && s.Waiting > 0 }
+func (s inFlightSocket) queues() bool { return s.State == listening && s.Waiting > 0 }
 
 // closed reports whether the program has closed a connection whose peer has not acknowledged everything.
-func (s socket) closed() bool { return s.Inode == 0 && closingStates&(uint32(1)<<s.State) != 0 }
+func (s inFlightSocket) closed() bool { return s.Inode == 0 && closingStates&(uint32(1)<<s.State) != 0 }
 
 // stranded reports whether the peer needs more from a socket that no dump holds.
-func (s socket) stranded() bool {
+func (s inFlightSocket) stranded() bool {
 	return s.State == synReceived || s.closed() && (s.Unsent > 0 || s.Lost > 0 || s.near)
 }
 
 // silent reports whether the peer has stopped answering.
-func (s socket) silent() bool { return s.Retries > mostRetries }
+func (s inFlightSocket) silent() bool { return s.Retries > mostRetries }
 
 // isOf reports whether s is that listener, one of its connections, or the client's end of one over loopback.
-func (s socket) isOf(listener socket) bool {
+func (s inFlightSocket) isOf(listener inFlightSocket) bool {
 	if s.State == listening {
 		return s.Cookie == listener.Cookie
 	}
 	return listener.Takes(s.Local) || s.Remote.Addr().IsLoopback() && listener.Takes(s.Remote)
 }
 
-// list returns the TCP sockets whose states are in a mask, like socktab.ListTCP.
-func list(states uint32) (all []socket, err error) {
+// listInFlight returns the TCP sockets whose states are in a mask, like socktab.ListTCP.
+func listInFlight(states uint32) (all []inFlightSocket, err error) {
 	found, err := socktab.ListTCP(states)
 	for _, s := range found {
-		all = append(all, socket{TCP: s})
+		all = append(all, inFlightSocket{TCP: s})
 	}
 	return all, err
 }

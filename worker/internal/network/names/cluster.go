@@ -15,9 +15,9 @@ const domain = ".drover.internal."
 // timeToLive is in seconds. A workload keeps its address when it moves.
 const timeToLive = 30
 
-// Cluster answers for the workloads in a file that has an address and a name on each line. It reads the file again when
-// that has been replaced. A nil Cluster answers nothing.
-type Cluster struct {
+// clusterNames answers for the workloads in a file that has an address and a name on each line. It reads the file again when
+// that has been replaced. A nil clusterNames answers nothing.
+type clusterNames struct {
 	File string
 
 	mu    sync.Mutex
@@ -25,7 +25,7 @@ type Cluster struct {
 	known map[string]netip.Addr
 }
 
-func (c *Cluster) lookUp(name string) (netip.Addr, bool) {
+func (c *clusterNames) lookUp(name string) (netip.Addr, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now, err := os.Stat(c.File); err == nil && (c.read == nil || !os.SameFile(now, c.read) || !now.ModTime().Equal(c.read.ModTime())) {
@@ -44,7 +44,7 @@ func (c *Cluster) lookUp(name string) (netip.Addr, bool) {
 
 // answer returns the answer to a question for a name in the domain, or for the bare name of a workload. It returns nil
 // for any other.
-func (c *Cluster) answer(question []byte) []byte {
+func (c *clusterNames) answer(question []byte) []byte {
 	var m dnsmessage.Message
 	if c == nil || m.Unpack(question) != nil || len(m.Questions) != 1 || m.Response {
 		return nil
@@ -70,8 +70,8 @@ func (c *Cluster) answer(question []byte) []byte {
 	return answer
 }
 
-// Remote returns those name servers in a resolv.conf(5) that are not on the loopback.
-func Remote(resolvConf string) (all []netip.Addr) {
+// remoteResolver returns those name servers in a resolv.conf(5) that are not on the loopback.
+func remoteResolver(resolvConf string) (all []netip.Addr) {
 	for _, s := range servers(resolvConf) {
 		if !s.Addr().IsLoopback() {
 			all = append(all, s.Addr())

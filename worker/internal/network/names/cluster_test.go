@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheClusterAnswersOnlyForItsWorkloads(t *testing.T) {
-	c := &Cluster{File: filepath.Join(t.TempDir(), "names")}
+	c := &clusterNames{File: filepath.Join(t.TempDir(), "names")}
 	ask := func(name string, kind dnsmessage.Type) string {
 		m := dnsmessage.Message{Questions: []dnsmessage.Question{{Name: dnsmessage.MustNewName(name), Type: kind, Class: dnsmessage.ClassINET}}}
 		question, _ := m.Pack()

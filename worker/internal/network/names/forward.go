@@ -19,40 +19,40 @@ const (
 )
 
 const (
-	// answerTime is the timeout for the last name server, and nextTime for the others.
-	answerTime = 10 * time.Second
-	nextTime   = 2 * time.Second
+	// dnsAnswerTime is the timeout for the last name server, and nextTime for the others.
+	dnsAnswerTime = 10 * time.Second
+	nextTime      = 2 * time.Second
 	// connectionTime is the maximum lifetime of a TCP connection.
 	connectionTime = time.Minute
 	// calmDown is the pause after a socket error, which prevents a busy loop.
 	calmDown = 100 * time.Millisecond
 )
 
-// Forwarder forwards DNS queries until it is closed.
-type Forwarder struct {
+// dnsForwarder forwards DNS queries until it is closed.
+type dnsForwarder struct {
 	udp     *net.UDPConn
 	tcp     *net.TCPListener
 	servers func() []netip.AddrPort
-	cluster *Cluster
+	cluster *clusterNames
 }
 
 // ForwardIn starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
 // sockets. A cluster that is not nil answers the datagrams that it can.
-func ForwardIn(cluster *Cluster, udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
-	f := &Forwarder{udp: udp, tcp: tcp, cluster: cluster, servers: func() []netip.AddrPort { return servers(resolvConf) }}
+func ForwardIn(cluster *clusterNames, udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *dnsForwarder {
+	f := &dnsForwarder{udp: udp, tcp: tcp, cluster: cluster, servers: func() []netip.AddrPort { return servers(resolvConf) }}
 	f.start()
 	return f
 }
 
-func (f *Forwarder) start() {
+func (f *dnsForwarder) start() {
 	go f.answerDatagrams()
 	go f.answerConnections()
 }
 
 // Close stops the forwarder. Pending queries are not answered.
-func (f *Forwarder) Close() error { return errors.Join(f.udp.Close(), f.tcp.Close()) }
+func (f *dnsForwarder) Close() error { return errors.Join(f.udp.Close(), f.tcp.Close()) }
 
-func (f *Forwarder) answerDatagrams() {
+func (f *dnsForwarder) answerDatagrams() {
 	room := make(chan struct{}, mostLookups)
 	question, control := make([]byte, largest), make([]byte, 64)
 	for {
@@ -80,7 +80,7 @@ func (f *Forwarder) answerDatagrams() {
 }
 
 // ask returns the first name server's answer, or SERVFAIL if none answers.
-func (f *Forwarder) ask(question []byte) []byte {
+func (f *dnsForwarder) ask(question []byte) []byte {
 	if answer := f.cluster.answer(question); answer != nil {
 		return answer
 	}
@@ -88,13 +88,13 @@ func (f *Forwarder) ask(question []byte) []byte {
 	for i, server := range all {
 		within := nextTime
 		if i == len(all)-1 {
-			within = answerTime
+			within = dnsAnswerTime
 		}
 		if answer, err := askOne(server, question, within); err == nil {
 			return answer
 		}
 	}
-	return failure(question)
+	return dnsFailure(question)
 }
 
 func askOne(server netip.AddrPort, question []byte, within time.Duration) ([]byte, error) {
@@ -124,8 +124,8 @@ func askOne(server netip.AddrPort, question []byte, within time.Duration) ([]byt
 // headerLength is that of a DNS message (RFC 1035, 4.1.1).
 const headerLength = 12
 
-// failure answers a question with SERVFAIL.
-func failure(question []byte) []byte {
+// dnsFailure answers a question with SERVFAIL.
+func dnsFailure(question []byte) []byte {
 	const response, recursionAvailable, servfail = 0x80, 0x80, 2
 	answer := bytes.Clone(question)
 	answer[2] |= response
@@ -133,7 +133,7 @@ func failure(question []byte) []byte {
 	return answer
 }
 
-func (f *Forwarder) answerConnections() {
+func (f *dnsForwarder) answerConnections() {
 	room := make(chan struct{}, mostConnections)
 	for {
 		room <- struct{}{} // further ones wait in the kernel
@@ -155,7 +155,7 @@ func (f *Forwarder) answerConnections() {
 }
 
 // connect connects a program with the first name server that takes connections.
-func (f *Forwarder) connect(program *net.TCPConn) {
+func (f *dnsForwarder) connect(program *net.TCPConn) {
 	for _, server := range f.servers() {
 		c, err := net.DialTimeout("tcp", server.String(), nextTime)
 		if err != nil {

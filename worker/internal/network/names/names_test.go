@@ -37,7 +37,7 @@ const question = "id\x01\x00 of a question"
 // ask forwards to servers and returns what comes back for the question, by UDP and by TCP.
 func ask(t *testing.T, all ...netip.AddrPort) (udp, tcp string) {
 	t.Helper()
-	f := &Forwarder{udp: listenUDP(t), servers: func() []netip.AddrPort { return all }}
+	f := &dnsForwarder{udp: listenUDP(t), servers: func() []netip.AddrPort { return all }}
 	var err error
 	if f.tcp, err = net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); err != nil {
 		t.Fatal(err)

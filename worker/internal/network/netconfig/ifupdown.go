@@ -10,7 +10,7 @@ import (
 
 // ifupdown has no daemon. ifup and ifdown read the files each time.
 var ifupdown = manager{
-	files: func(h Host) []string { return h.withSourced(nil, "/etc/network/interfaces") },
+	files: func(h netConfig) []string { return h.withSourced(nil, "/etc/network/interfaces") },
 	roleOf: func(key string) role {
 		switch {
 		case key == "address":
@@ -18,20 +18,20 @@ var ifupdown = manager{
 		case strings.HasPrefix(key, "dns-"), strings.HasPrefix(key, "dns_"):
 			return server
 		}
-		return unknown
+		return unknownRole
 	},
-	inCharge: func(h Host, _ context.Context, link Link, _ string) bool {
+	inCharge: func(h netConfig, _ context.Context, link configuredLink, _ string) bool {
 		isLink := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(link.Name) + `[=:]`)
 		return isLink.MatchString(h.read("/run/network/ifstate"))
 	},
-	reload: func(Host, context.Context, Link) error { return nil },
+	reload: func(netConfig, context.Context, configuredLink) error { return nil },
 }
 
 // partName matches the files that source-directory reads.
 var partName = regexp.MustCompile(`^[a-zA-Z0-9_-]+$`)
 
 // withSourced adds a file to all, with those that it includes.
-func (h Host) withSourced(all []string, file string) []string {
+func (h netConfig) withSourced(all []string, file string) []string {
 	if slices.Contains(all, file) {
 		return all
 	}

@@ -11,10 +11,10 @@ import (
 type role int
 
 const (
-	unknown    role = iota
-	assignment      // it gives the address to a link
-	source          // it makes it the source of a route
-	server          // it names a name server or time server, which moves with the address
+	unknownRole role = iota
+	assignment       // it gives the address to a link
+	source           // it makes it the source of a route
+	server           // it names a name server or time server, which moves with the address
 )
 
 // mention is a place where a text has an address.

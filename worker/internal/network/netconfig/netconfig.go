@@ -24,24 +24,24 @@ import (
 // manager is a program that configures links.
 type manager struct {
 	// files lists its configuration.
-	files func(Host) []string
+	files func(netConfig) []string
 	// roleOf says what a line with that key does with an address.
 	roleOf func(key string) role
 	// inCharge reports whether it has configured a link by way of that file.
-	inCharge func(h Host, ctx context.Context, link Link, file string) bool
+	inCharge func(h netConfig, ctx context.Context, link configuredLink, file string) bool
 	// reload has it read its files again, if it runs.
-	reload func(h Host, ctx context.Context, link Link) error
+	reload func(h netConfig, ctx context.Context, link configuredLink) error
 }
 
 var managers = []manager{ifupdown, networkd, networkManager}
 
-// Host is where the files are.
-type Host struct {
+// netConfig is where the files are.
+type netConfig struct {
 	Root string // "/" outside tests
 }
 
-// Link is a network interface.
-type Link struct {
+// configuredLink is a network interface.
+type configuredLink struct {
 	Name  string
 	Index int
 }
@@ -57,7 +57,7 @@ var netplan = []string{"/etc/netplan/*.yaml", "/run/netplan/*.yaml", "/usr/lib/n
 var generated = regexp.MustCompile(`(?im)^\s*[#;].*(ansible managed|managed by|do not (edit|modify)|cloud-init|datasource)`)
 
 // Assigns reports whether a file of the managers, or of netplan, gives the host an address.
-func (h Host) Assigns(address netip.Addr) bool {
+func (h netConfig) Assigns(address netip.Addr) bool {
 	for _, m := range managers {
 		for _, file := range m.files(h) {
 			if assigns(mentionsIn(h.read(file), address, m.roleOf)) {
@@ -69,7 +69,7 @@ func (h Host) Assigns(address netip.Addr) bool {
 }
 
 // Check returns the files that Replace would change. It refuses unless the host would then boot with to in place of from.
-func (h Host) Check(ctx context.Context, link Link, from, to netip.Addr) (files []string, err error) {
+func (h netConfig) Check(ctx context.Context, link configuredLink, from, to netip.Addr) (files []string, err error) {
 	if file := h.firstWith(netplan, from); file != "" {
 		return nil, errs.New(errs.Refused, "netplan sets %s, in %s, and writes the network's files anew at each boot", from, file).
 			WithNext("copy its files from /run/systemd/network to /etc/systemd/network, and remove those in /etc/netplan")
@@ -99,7 +99,7 @@ func (h Host) Check(ctx context.Context, link Link, from, to netip.Addr) (files 
 }
 
 // checkFile returns the mentions of from in a manager's file, or refuses the file.
-func (h Host) checkFile(m manager, file string, from, to netip.Addr) ([]mention, error) {
+func (h netConfig) checkFile(m manager, file string, from, to netip.Addr) ([]mention, error) {
 	text := h.read(file)
 	for _, at := range mentionsIn(text, to, m.roleOf) {
 		if at.role != server {
@@ -108,7 +108,7 @@ func (h Host) checkFile(m manager, file string, from, to netip.Addr) ([]mention,
 	}
 	found := mentionsIn(text, from, m.roleOf)
 	for _, at := range found {
-		if at.role == unknown {
+		if at.role == unknownRole {
 			return nil, errs.New(errs.Refused, "line %d of %s names %s, and drover cannot tell what for", at.line, file, from).
 				WithNext("take the address out of that line, and repeat the command")
 		}
@@ -130,7 +130,7 @@ func (h Host) checkFile(m manager, file string, from, to netip.Addr) ([]mention,
 
 var networkDisabled = regexp.MustCompile(`(?m)^network:[\s{]*config:\s*["']?disabled`)
 
-func (h Host) cloudInitConfigures() bool {
+func (h netConfig) cloudInitConfigures() bool {
 	if !h.exists("/etc/cloud/cloud.cfg") || h.exists("/etc/cloud/cloud-init.disabled") {
 		return false
 	}
@@ -140,7 +140,7 @@ func (h Host) cloudInitConfigures() bool {
 }
 
 // Replace writes to in place of from. It replaces each file atomically, and may be repeated.
-func (h Host) Replace(from, to netip.Addr) error {
+func (h netConfig) Replace(from, to netip.Addr) error {
 	for _, m := range managers {
 		for _, file := range m.files(h) {
 			text := h.read(file)
@@ -156,7 +156,7 @@ func (h Host) Replace(from, to netip.Addr) error {
 
 // Reload has the managers that run read their files again, without taking the link down. held is an address that is not in
 // the files, and that they must leave alone.
-func (h Host) Reload(ctx context.Context, link Link, held netip.Addr) error {
+func (h netConfig) Reload(ctx context.Context, link configuredLink, held netip.Addr) error {
 	if err := h.keepForeign(link.Index, held); err != nil {
 		return err
 	}
@@ -169,30 +169,30 @@ func (h Host) Reload(ctx context.Context, link Link, held netip.Addr) error {
 }
 
 // firstWith returns the first file that matches a pattern and mentions an address, or "".
-func (h Host) firstWith(patterns []string, address netip.Addr) string {
+func (h netConfig) firstWith(patterns []string, address netip.Addr) string {
 	for _, file := range h.glob(patterns...) {
-		if len(mentionsIn(h.read(file), address, func(string) role { return unknown })) > 0 {
+		if len(mentionsIn(h.read(file), address, func(string) role { return unknownRole })) > 0 {
 			return file
 		}
 	}
 	return ""
 }
 
-func (h Host) path(file string) string { return filepath.Join(h.Root, file) }
+func (h netConfig) path(file string) string { return filepath.Join(h.Root, file) }
 
 // read returns a file's text, or "" if it cannot be read, which its manager cannot either.
-func (h Host) read(file string) string {
+func (h netConfig) read(file string) string {
 	text, _ := os.ReadFile(h.path(file))
 	return string(text)
 }
 
-func (h Host) exists(file string) bool {
+func (h netConfig) exists(file string) bool {
 	_, err := os.Stat(h.path(file))
 	return err == nil
 }
 
 // resolve follows symbolic links.
-func (h Host) resolve(file string) string {
+func (h netConfig) resolve(file string) string {
 	target, err := filepath.EvalSymlinks(h.path(file))
 	if err != nil {
 		return file
@@ -201,7 +201,7 @@ func (h Host) resolve(file string) string {
 }
 
 // glob lists the files that match as a shell would, so without hidden ones.
-func (h Host) glob(patterns ...string) (files []string) {
+func (h netConfig) glob(patterns ...string) (files []string) {
 	for _, pattern := range patterns {
 		found, _ := fs.Glob(os.DirFS(h.Root), strings.TrimPrefix(filepath.Clean(pattern), "/")) // a bad pattern matches nothing
 		for _, file := range found {

@@ -10,7 +10,7 @@ import (
 	"drover/internal/errs"
 )
 
-var eth0 = Link{"eth0", 2}
+var eth0 = configuredLink{"eth0", 2}
 
 // managed says that ifupdown and networkd are in charge of eth0.
 var managed = map[string]string{
@@ -19,9 +19,9 @@ var managed = map[string]string{
 }
 
 // hostWith returns a host that has files, with an address in the place of each OWN.
-func hostWith(t *testing.T, own string, files ...map[string]string) Host {
+func hostWith(t *testing.T, own string, files ...map[string]string) netConfig {
 	t.Helper()
-	h := Host{t.TempDir()}
+	h := netConfig{t.TempDir()}
 	for _, some := range files {
 		for file, text := range some {
 			if err := os.MkdirAll(filepath.Dir(h.path(file)), 0o755); err != nil {

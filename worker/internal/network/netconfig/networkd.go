@@ -14,15 +14,15 @@ import (
 )
 
 var networkd = manager{
-	files: func(h Host) []string { return h.networkdFiles("*.net*") },
+	files: func(h netConfig) []string { return h.networkdFiles("*.net*") },
 	roleOf: func(key string) role {
 		return map[string]role{"Address": assignment, "PreferredSource": source, "DNS": server, "NTP": server}[key]
 	},
-	inCharge: func(h Host, _ context.Context, link Link, file string) bool {
+	inCharge: func(h netConfig, _ context.Context, link configuredLink, file string) bool {
 		name := h.networkOf(link.Index)
 		return name != "" && slices.Contains(h.networkdFiles(name), file)
 	},
-	reload: func(h Host, ctx context.Context, link Link) error {
+	reload: func(h netConfig, ctx context.Context, link configuredLink) error {
 		if h.networkOf(link.Index) == "" {
 			return nil
 		}
@@ -32,7 +32,7 @@ var networkd = manager{
 }
 
 // networkdFiles lists the .network and .netdev files whose name matches, with their drop-ins.
-func (h Host) networkdFiles(name string) (files []string) {
+func (h netConfig) networkdFiles(name string) (files []string) {
 	for _, dir := range []string{"/etc", "/run", "/usr/local/lib", "/usr/lib"} {
 		dir += "/systemd/network/"
 		files = append(files, h.glob(dir+name, dir+name+".d/*.conf")...)
@@ -45,7 +45,7 @@ func (h Host) networkdFiles(name string) (files []string) {
 var networkFile = regexp.MustCompile(`(?m)^NETWORK_FILE=(.+)$`)
 
 // networkOf returns the name of the .network file by which networkd has configured a link, or "".
-func (h Host) networkOf(index int) string {
+func (h netConfig) networkOf(index int) string {
 	found := networkFile.FindStringSubmatch(h.read(fmt.Sprint("/run/systemd/netif/links/", index)))
 	if found == nil {
 		return ""
@@ -63,11 +63,13 @@ var (
 	usesDHCP = regexp.MustCompile(`(?mi)^\s*DHCP\s*=\s*(yes|true|on|1|both|ipv4|v4)\b`)
 )
 
-// KeepForeign keeps systemd-networkd from removing a link's further address when it is reloaded or restarted, which is also
+// keepForeign keeps systemd-networkd from removing a link's further address when it is reloaded or restarted, which is also
 // when it reads the setting. It does nothing to a link of another manager, or one for which the setting is made.
-func KeepForeign(index int, address netip.Addr) error { return Host{"/"}.keepForeign(index, address) }
+func keepForeign(index int, address netip.Addr) error {
+	return netConfig{"/"}.keepForeign(index, address)
+}
 
-func (h Host) keepForeign(index int, address netip.Addr) error {
+func (h netConfig) keepForeign(index int, address netip.Addr) error {
 	name := h.networkOf(index)
 	if name == "" {
 		return nil

@@ -14,7 +14,7 @@ var (
 )
 
 var networkManager = manager{
-	files: func(h Host) []string {
+	files: func(h netConfig) []string {
 		return slices.DeleteFunc(h.glob("/etc/NetworkManager/system-connections/*"), backupName.MatchString)
 	},
 	roleOf: func(key string) role {
@@ -24,14 +24,16 @@ var networkManager = manager{
 		case key == "dns":
 			return server
 		}
-		return unknown
+		return unknownRole
 	},
-	inCharge: func(h Host, ctx context.Context, link Link, file string) bool { return h.profileOf(ctx, link) == file },
-	reload:   Host.reapply,
+	inCharge: func(h netConfig, ctx context.Context, link configuredLink, file string) bool {
+		return h.profileOf(ctx, link) == file
+	},
+	reload: netConfig.reapply,
 }
 
 // profileOf returns the file of the profile that is active on a link, or "".
-func (h Host) profileOf(ctx context.Context, link Link) string {
+func (h netConfig) profileOf(ctx context.Context, link configuredLink) string {
 	if !h.exists("/run/NetworkManager") {
 		return ""
 	}
@@ -44,7 +46,7 @@ func (h Host) profileOf(ctx context.Context, link Link) string {
 	return ""
 }
 
-func (h Host) reapply(ctx context.Context, link Link) error {
+func (h netConfig) reapply(ctx context.Context, link configuredLink) error {
 	if !strings.HasPrefix(h.profileOf(ctx, link), "/etc/") {
 		return nil
 	}

@@ -113,14 +113,14 @@ func addLeaseFilter() error {
 		return err
 	}
 	defer prog.Close()
-	return clsact.Attach(1, 1, "lease", prog)
+	return clsact.AttachClsact(1, 1, "lease", prog)
 }
 
 func TestTheFilterOfALeaseIsNoPartOfANetwork(t *testing.T) {
 	target := newNamespace(t, true, nil)
 	carry(t, read(t, newNamespace(t, false, addLeaseFilter)), target)
 	must(t, network.Within(target, func() error {
-		found, err := clsact.Find("lease")
+		found, err := clsact.FindClsact("lease")
 		if len(found) > 0 {
 			t.Errorf("the target has the filters %v", found)
 		}

@@ -98,7 +98,7 @@ func (b *bridges) survives(f network.Flow, one, other string) bool {
 }
 
 // serverOf returns the workload that has accepted a connection, or "".
-func (f *Found) serverOf(flow network.Flow) string {
+func (f *FoundPeers) serverOf(flow network.Flow) string {
 	if !f.isHost(flow.Inner.Addr()) {
 		return f.inner[flow.Inner.Addr()]
 	}
@@ -109,7 +109,7 @@ func (f *Found) serverOf(flow network.Flow) string {
 // tiesOfContainers returns the dependencies of containers on other workloads. It adds to unknown each address at which
 // a program of the host has had a connection to a container that is already closed, so that its client has yet to be
 // found.
-func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
+func (f *FoundPeers) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 	for _, flow := range f.flows {
 		t := Tie{User: f.inner[flow.Client.Addr()], Owner: f.serverOf(flow), At: flow.Public}
 		if t.User != "" && t.Owner != "" && t.User != t.Owner && !slices.Contains(ties, t) {
@@ -123,7 +123,7 @@ func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 }
 
 // ThroughAddressOf returns the other workload at whose address a remote client has reached the named container, or "".
-func (f *Found) ThroughAddressOf(name string, c Ends) string {
+func (f *FoundPeers) ThroughAddressOf(name string, c Ends) string {
 	flow, ok := f.flows[c]
 	isRemote := ok && c == Ends{flow.Inner, flow.Client} && f.inner[flow.Client.Addr()] == "" && !f.isHost(flow.Client.Addr())
 	if holder := f.holders[flow.Public.Addr()]; isRemote && holder != name {
@@ -133,7 +133,7 @@ func (f *Found) ThroughAddressOf(name string, c Ends) string {
 }
 
 // across does the work of Needs for a connection that has a container at one end.
-func (f *Found) across(name string, c Ends, flow network.Flow) (other string) {
+func (f *FoundPeers) across(name string, c Ends, flow network.Flow) (other string) {
 	if holder := f.ThroughAddressOf(name, c); holder != "" {
 		return holder
 	}

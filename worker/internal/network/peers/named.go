@@ -44,7 +44,7 @@ func (f *Finder) namesOf(w Workload) []string {
 }
 
 // namedTies ties each workload to those that listen where its settings point. No socket shows that while it is idle.
-func (f *Finder) namedTies(here []Workload, found *Found) (ties []Tie, err error) {
+func (f *Finder) namedTies(here []Workload, found *FoundPeers) (ties []Tie, err error) {
 	here = slices.DeleteFunc(slices.Clone(here), func(w Workload) bool { return w.NetNS != "" })
 	if !slices.ContainsFunc(here, func(w Workload) bool { return len(f.namesOf(w)) > 0 }) {
 		return nil, nil
@@ -54,7 +54,7 @@ func (f *Finder) namedTies(here []Workload, found *Found) (ties []Tie, err error
 		return nil, err
 	}
 	owners := ownersOf(here)
-	ports, paths := Found{bridges: found.bridges, listeners: owners.listeners(sockets)}, unixListeners(here, owners)
+	ports, paths := FoundPeers{bridges: found.bridges, listeners: owners.listeners(sockets)}, unixListeners(here, owners)
 	for _, w := range here {
 		for _, endpoint := range f.namesOf(w) {
 			t := ports.tieTo(endpoint)
@@ -70,7 +70,7 @@ func (f *Finder) namedTies(here []Workload, found *Found) (ties []Tie, err error
 }
 
 // tieTo returns a tie without a user to whoever listens at HOST:PORT, or the zero value.
-func (f *Found) tieTo(endpoint string) Tie {
+func (f *FoundPeers) tieTo(endpoint string) Tie {
 	for _, localhost := range []string{"127.0.0.1", "[::1]"} {
 		if at, err := netip.ParseAddrPort(strings.Replace(endpoint, "localhost", localhost, 1)); err == nil {
 			if l, ok := f.listenerAt(at); ok {

@@ -49,8 +49,8 @@ type Tie struct {
 // Ends identifies a connection, as one of its sockets sees it.
 type Ends struct{ Local, Remote netip.AddrPort }
 
-// Found is the result of Find.
-type Found struct {
+// FoundPeers is the result of Find.
+type FoundPeers struct {
 	Ties []Tie
 	// Seen and Named are those of the ties that sockets and settings show now.
 	Seen, Named []Tie
@@ -68,15 +68,15 @@ type listener struct {
 
 // Finder finds ties. The zero value is ready to use.
 type Finder struct {
-	Memory Memory // may be nil
+	Memory PeerMemory // may be nil
 
 	naming sync.Mutex
 	named  map[tree]names
 }
 
 // Find returns the ties between these workloads. It includes those of the recorded ones that are between them.
-func (f *Finder) Find(ctx context.Context, here []Workload, recorded ...Tie) (*Found, error) {
-	found := &Found{clients: map[Ends]string{}, holders: map[netip.Addr]string{}}
+func (f *Finder) Find(ctx context.Context, here []Workload, recorded ...Tie) (*FoundPeers, error) {
+	found := &FoundPeers{clients: map[Ends]string{}, holders: map[netip.Addr]string{}}
 	if len(here) < 2 {
 		return found, nil
 	}
@@ -103,7 +103,7 @@ func (f *Finder) Find(ctx context.Context, here []Workload, recorded ...Tie) (*F
 }
 
 // watch polls the sockets until it knows who uses the workloads' ports, and returns the ties that it has found.
-func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
+func (f *FoundPeers) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
 	all, err := socktab.ListTCP(anyState)
 	if err != nil || len(f.flows) == 0 && !slices.ContainsFunc(all, f.matters) {
 		return nil, err
@@ -145,13 +145,13 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 }
 
 // matters reports whether a socket could show a tie.
-func (f *Found) matters(s socktab.TCP) bool {
+func (f *FoundPeers) matters(s socktab.TCP) bool {
 	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.published[s.Remote] != ""
 }
 
 // note returns the tie that a socket shows, if any. If it identifies a listener's client, it removes the listener from
 // unknown.
-func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
+func (f *FoundPeers) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
 	if s.Inode == 0 || !f.matters(s) {
 		return Tie{}, false
 	}
@@ -168,7 +168,7 @@ func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bo
 	return Tie{User: user, Owner: l.owner, At: s.Remote}, user != "" && user != l.owner
 }
 
-func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
+func (f *FoundPeers) listenerAt(at netip.AddrPort) (listener, bool) {
 	if container := f.published[at]; container != "" {
 		return listener{socktab.TCP{Local: at}, container}, true
 	}
@@ -180,7 +180,7 @@ func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
 
 // Needs returns the other workload with which a connection of the named one would have to move, or "" if there is none
 // that could keep it alive.
-func (f *Found) Needs(name string, c Ends) string {
+func (f *FoundPeers) Needs(name string, c Ends) string {
 	if flow, ok := f.flows[c]; ok {
 		return f.across(name, c, flow)
 	}
@@ -195,7 +195,7 @@ func (f *Found) Needs(name string, c Ends) string {
 }
 
 // otherEnd returns who has the other end of a loopback connection.
-func (f *Found) otherEnd(name string, c Ends) string {
+func (f *FoundPeers) otherEnd(name string, c Ends) string {
 	if l, ok := f.listenerAt(c.Remote); ok {
 		return l.owner
 	}
@@ -203,7 +203,7 @@ func (f *Found) otherEnd(name string, c Ends) string {
 }
 
 // clientOf returns who in the host's network has opened a connection that the named workload has accepted.
-func (f *Found) clientOf(name string, c Ends) string {
+func (f *FoundPeers) clientOf(name string, c Ends) string {
 	if client, seen := f.clients[Ends{c.Remote, c.Local}]; seen {
 		return client
 	}

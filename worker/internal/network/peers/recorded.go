@@ -8,15 +8,15 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Memory has the local servers that a host's workloads have connected to since their adoption.
-type Memory interface {
+// PeerMemory has the local servers that a host's workloads have connected to since their adoption.
+type PeerMemory interface {
 	// All returns them by the name of the client.
 	All() map[string][]workerapi.LocalServer
 	// Note adds a client's servers that were found in other ways. It replaces those that were only named.
 	Note(client string, found []workerapi.LocalServer)
 }
 
-// Servers returns what the Finder's Memory has.
+// Servers returns what the Finder's PeerMemory has.
 func (f *Finder) Servers() map[string][]workerapi.LocalServer {
 	if f.Memory == nil {
 		return nil
@@ -59,7 +59,7 @@ func (f *Finder) Remember(name string, seen, named []Tie) {
 		for i, t := range all {
 			s := workerapi.LocalServer{At: t.Path, Workload: t.Owner, Named: i >= len(seen)}
 			if t.At.Port() != 0 {
-				s.At = connects.Spellings(t.At)[0].String()
+				s.At = connects.addressSpellings(t.At)[0].String()
 			}
 			if t.User == client && s.At != "" {
 				found = append(found, s)

@@ -23,8 +23,8 @@ const (
 	ConfirmTimeout = 15 * time.Second
 )
 
-// Host is what a Warden acts on.
-type Host interface {
+// QuarantineHost is what a Warden acts on.
+type QuarantineHost interface {
 	// Protected returns the names of the protected workloads that live here, by the link that they use.
 	Protected(ctx context.Context) map[string][]string
 	// Hears listens briefly and reports whether anything arrives on a link.
@@ -35,7 +35,7 @@ type Host interface {
 
 // Warden blocks and unblocks workloads. It is safe for concurrent use.
 type Warden struct {
-	host Host
+	host QuarantineHost
 	log  *slog.Logger
 
 	mu       sync.Mutex
@@ -52,8 +52,8 @@ type blocked struct {
 	until time.Time
 }
 
-// New returns a Warden that has blocked nothing.
-func New(h Host, log *slog.Logger) *Warden {
+// NewWarden returns a Warden that has blocked nothing.
+func NewWarden(h QuarantineHost, log *slog.Logger) *Warden {
 	return &Warden{host: h, log: log, answered: time.Now(), links: map[string]*blocked{}}
 }
 

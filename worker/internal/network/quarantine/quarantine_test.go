@@ -52,7 +52,7 @@ func (h *host) locked(f func()) {
 func TestWhoIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{blocks: map[*block]bool{}}
-		w := New(h, slog.New(slog.DiscardHandler))
+		w := NewWarden(h, slog.New(slog.DiscardHandler))
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go w.Run(ctx)

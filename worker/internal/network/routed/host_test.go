@@ -94,7 +94,7 @@ func newRouter(t testing.TB, all map[string]routes.Route) *Router {
 	addLink(t, veth("up"), "10.0.0.1/24")
 	log := slog.New(slog.DiscardHandler)
 	r := Open(t.Context(), Config{
-		Settings: Settings{Address: "10.0.0.1"}, Host: "here", StateDir: t.TempDir(), RunDir: t.TempDir(), Log: log, Drift: &drift.Board{Log: log},
+		Settings: Settings{Address: "10.0.0.1"}, Host: "here", StateDir: t.TempDir(), RunDir: t.TempDir(), Log: log, Drift: &drift.DriftBoard{Log: log},
 		NetNS: func(name string) string { return filepath.Join(t.TempDir(), name) },
 	})
 	members := map[string]routes.Member{}

@@ -48,7 +48,7 @@ type Config struct {
 	NetNS            func(workload string) string // returns the path of a workload's namespace
 	StartHelper      func(*exec.Cmd) error        // starts a process that outlives the worker
 	Log              *slog.Logger
-	Drift            *drift.Board // may be nil
+	Drift            *drift.DriftBoard // may be nil
 }
 
 // Router applies the cluster's routes to this host's kernel. It changes nothing until the cluster has a network. It is
@@ -227,7 +227,7 @@ func (r *Router) Run(ctx context.Context) {
 			return
 		case <-r.due:
 			r.unsure = true
-		case <-time.After(drift.Every):
+		case <-time.After(drift.DriftEvery):
 		}
 		r.repair(ctx, changes.Occurred() || wireguard.ServerHasDied())
 	}

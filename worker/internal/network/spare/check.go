@@ -20,13 +20,13 @@ import (
 const second = "or choose a free address for --address, without --spare, and point the clients at that"
 
 // IsOwn reports whether the host needs an address for itself. One that somebody has added by hand for a service is not such.
-func (x *Exchange) IsOwn(addr netip.Addr) bool {
+func (x *SpareExchange) IsOwn(addr netip.Addr) bool {
 	own, has, _ := network.OwnAddress(addr) // adding the address then fails too
 	return has && (own.Leased || files.Assigns(addr) || x.Worker.isAt(addr))
 }
 
 // RefuseOwn fails if IsOwn. advice is how to give a spare.
-func (x *Exchange) RefuseOwn(addr netip.Addr, advice string) error {
+func (x *SpareExchange) RefuseOwn(addr netip.Addr, advice string) error {
 	if !x.IsOwn(addr) {
 		return nil
 	}
@@ -38,13 +38,13 @@ func (x *Exchange) RefuseOwn(addr netip.Addr, advice string) error {
 		WithNext("%s; SPARE is a free address in %s", advice, own.Prefix.Masked())
 }
 
-func (x *Exchange) refuseLeased(addr netip.Addr) error {
+func (x *SpareExchange) refuseLeased(addr netip.Addr) error {
 	return errs.New(errs.Refused, "%s has %s from DHCP or from a router's advertisement, and would get it again after a move", x.Host, addr).
 		WithNext("exclude it from the leases and configure it statically on %s, then give --spare; %s", x.Host, second)
 }
 
 // Check refuses what Offer would, and returns the files that it would change.
-func (x *Exchange) Check(ctx context.Context, req workerapi.SpareRequest) (changed []string, err error) {
+func (x *SpareExchange) Check(ctx context.Context, req workerapi.SpareRequest) (changed []string, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.isOffered(req) {
@@ -55,28 +55,28 @@ func (x *Exchange) Check(ctx context.Context, req workerapi.SpareRequest) (chang
 }
 
 // IsOffered reports whether an address waits for a workload.
-func (x *Exchange) IsOffered(addr netip.Addr) bool {
+func (x *SpareExchange) IsOffered(addr netip.Addr) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.changes[addr].Stage == offered
 }
 
 // WasOwn reports whether this host knows that an address has been a host's own, and has gone to a workload.
-func (x *Exchange) WasOwn(addr netip.Addr) bool {
+func (x *SpareExchange) WasOwn(addr netip.Addr) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.changes[addr].Stage == given || x.changes[addr].Stage == inherited
 }
 
 // IsSpare reports whether the host has got an address as a spare, so that no client knows it.
-func (x *Exchange) IsSpare(addr netip.Addr) bool {
+func (x *SpareExchange) IsSpare(addr netip.Addr) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.ContainsFunc(slices.Collect(maps.Values(x.changes)), func(c change) bool { return c.Spare == addr })
 }
 
 // plan returns the change for a request, and the files that it rewrites.
-func (x *Exchange) plan(ctx context.Context, req workerapi.SpareRequest) (c change, changed []string, err error) {
+func (x *SpareExchange) plan(ctx context.Context, req workerapi.SpareRequest) (c change, changed []string, err error) {
 	addr := req.Address.Addr()
 	own, isOwn, err := network.OwnAddress(addr)
 	switch {
@@ -110,7 +110,7 @@ func (x *Exchange) plan(ctx context.Context, req workerapi.SpareRequest) (c chan
 	return c, changed, nil
 }
 
-func (x *Exchange) isChanging() bool {
+func (x *SpareExchange) isChanging() bool {
 	for _, c := range x.changes {
 		if c.Stage == begun || c.Stage == offered {
 			return true
@@ -119,7 +119,7 @@ func (x *Exchange) isChanging() bool {
 	return x.restarting
 }
 
-func (x *Exchange) checkSpare(ctx context.Context, own network.Own, spare netip.Addr) error {
+func (x *SpareExchange) checkSpare(ctx context.Context, own network.Own, spare netip.Addr) error {
 	advice := "choose a free address in " + own.Prefix.Masked().String()
 	if !isUsable(own.Prefix, spare) {
 		return errs.New(errs.Invalid, "the spare %s is no other address for a host in the subnet of %s", spare, own.Prefix).WithNext("%s", advice)
@@ -145,7 +145,7 @@ func isUsable(own netip.Prefix, spare netip.Addr) bool {
 }
 
 // checkHost refuses a replacement that would not last, or that would cut connections.
-func (x *Exchange) checkHost(ctx context.Context, link string, from, to netip.Addr) (changed []string, err error) {
+func (x *SpareExchange) checkHost(ctx context.Context, link string, from, to netip.Addr) (changed []string, err error) {
 	if changed, err = files.Check(ctx, linkNamed(link), from, to); err != nil {
 		return nil, err
 	}

@@ -1,5 +1,5 @@
 // Package spare lets a host's own address move. The host takes a spare address as its own, and merely holds the old one,
-// like any other that moves with a service. Start with Exchange.
+// like any other that moves with a service. Start with SpareExchange.
 //
 // A change is noted on disk before it begins, and has these stages:
 //

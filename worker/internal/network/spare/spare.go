@@ -50,12 +50,12 @@ type change struct {
 	Lines   []lineEdit   `json:"lines,omitempty"` // of the worker's configuration
 }
 
-// Exchange changes a host's own addresses. It is safe for concurrent use after Open.
-type Exchange struct {
+// SpareExchange changes a host's own addresses. It is safe for concurrent use after Open.
+type SpareExchange struct {
 	Host   string
 	File   string // has the changes
 	Boot   string
-	Worker Worker
+	Worker SpareWorker
 	// Restart has the worker end soon, so that it is started anew.
 	Restart func()
 	Log     *slog.Logger
@@ -67,10 +67,10 @@ type Exchange struct {
 	isTaken    func(netip.Addr) bool
 }
 
-var files = netconfig.Host{Root: "/"}
+var files = netconfig.netConfig{Root: "/"}
 
 // Open reads the changes, and undoes those that cannot go on. isTaken reports whether a workload here has an address.
-func (x *Exchange) Open(ctx context.Context, isTaken func(netip.Addr) bool) error {
+func (x *SpareExchange) Open(ctx context.Context, isTaken func(netip.Addr) bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.changes, x.since, x.isTaken = map[netip.Addr]change{}, time.Now(), isTaken
@@ -93,7 +93,7 @@ func (x *Exchange) Open(ctx context.Context, isTaken func(netip.Addr) bool) erro
 }
 
 // Run completes changes until ctx is done.
-func (x *Exchange) Run(ctx context.Context) {
+func (x *SpareExchange) Run(ctx context.Context) {
 	for wait.Sleep(ctx, time.Second) {
 		x.mu.Lock()
 		x.tidyLocked(ctx)
@@ -101,7 +101,7 @@ func (x *Exchange) Run(ctx context.Context) {
 	}
 }
 
-func (x *Exchange) tidyLocked(ctx context.Context) {
+func (x *SpareExchange) tidyLocked(ctx context.Context) {
 	for _, c := range x.changes {
 		var err error
 		switch age := time.Since(x.since); {
@@ -122,13 +122,13 @@ func (x *Exchange) tidyLocked(ctx context.Context) {
 }
 
 // note stores a change at a stage.
-func (x *Exchange) note(c change, now stage) error {
+func (x *SpareExchange) note(c change, now stage) error {
 	c.Stage = now
 	x.changes[c.Address.Addr()] = c
 	return x.save()
 }
 
-func (x *Exchange) save() error {
+func (x *SpareExchange) save() error {
 	text, err := json.Marshal(x.changes)
 	if err == nil {
 		err = durable.Replace(x.File, text)
@@ -137,7 +137,7 @@ func (x *Exchange) save() error {
 }
 
 // Offer makes req.Spare the host's own address. It reports whether the worker is about to restart.
-func (x *Exchange) Offer(ctx context.Context, req workerapi.SpareRequest) (restarts bool, err error) {
+func (x *SpareExchange) Offer(ctx context.Context, req workerapi.SpareRequest) (restarts bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.isOffered(req) {
@@ -167,12 +167,12 @@ func (x *Exchange) Offer(ctx context.Context, req workerapi.SpareRequest) (resta
 	return true, nil
 }
 
-func (x *Exchange) isOffered(req workerapi.SpareRequest) bool {
+func (x *SpareExchange) isOffered(req workerapi.SpareRequest) bool {
 	c := x.changes[req.Address.Addr()]
 	return c.Stage == offered && c.Spare == req.Spare
 }
 
-func (x *Exchange) apply(ctx context.Context, c change) error {
+func (x *SpareExchange) apply(ctx context.Context, c change) error {
 	if err := files.Replace(c.Address.Addr(), c.Spare); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (x *Exchange) apply(ctx context.Context, c change) error {
 }
 
 // undo makes an address the host's own again, however far its change has got. If it is interrupted, it is repeated.
-func (x *Exchange) undo(ctx context.Context, c change) error {
+func (x *SpareExchange) undo(ctx context.Context, c change) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeWithin)
 	defer cancel()
 	if err := network.TakeFree(ctx, c.Link, c.Address); err != nil {
@@ -199,7 +199,7 @@ func (x *Exchange) undo(ctx context.Context, c change) error {
 	if err := x.note(c, begun); err != nil {
 		return err
 	}
-	if err := errors.Join(bootaddress.Forget(c.Address.Addr()), x.Worker.restore(c), files.Replace(c.Spare, c.Address.Addr())); err != nil {
+	if err := errors.Join(bootaddress.forgetAtBoot(c.Address.Addr()), x.Worker.restore(c), files.Replace(c.Spare, c.Address.Addr())); err != nil {
 		return err
 	}
 	reload := func() error {
@@ -217,7 +217,7 @@ func (x *Exchange) undo(ctx context.Context, c change) error {
 }
 
 // yield drops an address that something has made the host's own again beside its spare, if another machine has it by now.
-func (x *Exchange) yield(ctx context.Context, c change) error {
+func (x *SpareExchange) yield(ctx context.Context, c change) error {
 	_, isOwn, err := network.OwnAddress(c.Address.Addr())
 	if err != nil || !isOwn || x.isTaken(c.Address.Addr()) {
 		return err
@@ -236,12 +236,12 @@ func (x *Exchange) yield(ctx context.Context, c change) error {
 	return network.DropAddress(ctx, c.Address.Addr())
 }
 
-func (x *Exchange) restart() {
+func (x *SpareExchange) restart() {
 	x.restarting = true
 	x.Restart()
 }
 
-func (x *Exchange) dropSpare(ctx context.Context, c change) error {
+func (x *SpareExchange) dropSpare(ctx context.Context, c change) error {
 	if _, isOwn, err := network.OwnAddress(c.Spare); err != nil {
 		return err
 	} else if !isOwn { // else somebody has given it to the host since
@@ -254,7 +254,7 @@ func (x *Exchange) dropSpare(ctx context.Context, c change) error {
 }
 
 // Withdraw undoes an Offer that no workload has taken. It reports whether the worker is about to restart.
-func (x *Exchange) Withdraw(ctx context.Context, req workerapi.SpareRequest) (restarts bool, err error) {
+func (x *SpareExchange) Withdraw(ctx context.Context, req workerapi.SpareRequest) (restarts bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if c := x.changes[req.Address.Addr()]; c.Spare == req.Spare && (c.Stage == begun || c.Stage == offered) {
@@ -264,7 +264,7 @@ func (x *Exchange) Withdraw(ctx context.Context, req workerapi.SpareRequest) (re
 }
 
 // Give calls take, which gives an address to a workload. It refuses one that the host needs for itself, with that advice.
-func (x *Exchange) Give(address netip.Addr, advice string, take func() error) error {
+func (x *SpareExchange) Give(address netip.Addr, advice string, take func() error) error {
 	x.mu.Lock()
 	c := x.changes[address]
 	if c.Stage != offered {
@@ -286,7 +286,7 @@ func (x *Exchange) Give(address netip.Addr, advice string, take func() error) er
 
 // TakeBack makes an address the host's own again that it once gave to a workload, which is gone now. isOwn is false if the
 // host never had it, or cannot go back without harm.
-func (x *Exchange) TakeBack(ctx context.Context, address netip.Prefix) (isOwn, restarts bool, err error) {
+func (x *SpareExchange) TakeBack(ctx context.Context, address netip.Prefix) (isOwn, restarts bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	c, known := x.changes[address.Addr()]
@@ -304,10 +304,10 @@ func (x *Exchange) TakeBack(ctx context.Context, address netip.Prefix) (isOwn, r
 	return err == nil, x.restarting, err
 }
 
-func linkNamed(name string) netconfig.Link {
+func linkNamed(name string) netconfig.configuredLink {
 	links, _ := net.Interfaces() // no manager is in charge of a link that is not found
 	if i := slices.IndexFunc(links, func(l net.Interface) bool { return l.Name == name }); i >= 0 {
-		return netconfig.Link{Name: name, Index: links[i].Index}
+		return netconfig.configuredLink{Name: name, Index: links[i].Index}
 	}
-	return netconfig.Link{Name: name}
+	return netconfig.configuredLink{Name: name}
 }

@@ -18,8 +18,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Worker is the settings of the worker that may name its host's address.
-type Worker struct {
+// SpareWorker is the settings of the worker that may name its host's address.
+type SpareWorker struct {
 	// File is its configuration. It is "" if there is none, or if a flag or a variable overrules one of these settings.
 	File                      string
 	Listen, Advertise, Tunnel string
@@ -38,20 +38,20 @@ func reversed(all []lineEdit) (back []lineEdit) {
 	return back
 }
 
-func (w Worker) port() uint16 {
+func (w SpareWorker) port() uint16 {
 	_, port := splitPort(w.Listen)
 	return port
 }
 
 // isAt reports whether the worker is advertised at an address, without looking a name up.
-func (w Worker) isAt(addr netip.Addr) bool {
+func (w SpareWorker) isAt(addr netip.Addr) bool {
 	host, _ := splitPort(w.Advertise)
 	at, _ := netip.ParseAddr(host)
 	return at == addr
 }
 
 // edits returns what has to change in the configuration, so that the worker is at the spare after its next start.
-func (w Worker) edits(ctx context.Context, req workerapi.SpareRequest) ([]lineEdit, error) {
+func (w SpareWorker) edits(ctx context.Context, req workerapi.SpareRequest) ([]lineEdit, error) {
 	if os.Getenv("INVOCATION_ID") == "" {
 		return nil, errs.New(errs.Refused, "systemd does not run it, and it has to be started again").WithNext("run it as the unit drover-worker")
 	}
@@ -120,7 +120,7 @@ func edited(text string, all []lineEdit) string {
 }
 
 // restore undoes the edits of a change.
-func (w Worker) restore(c change) error {
+func (w SpareWorker) restore(c change) error {
 	return w.edit(func(text string) string { return withoutSpare(edited(text, reversed(c.Lines)), c) })
 }
 
@@ -130,7 +130,7 @@ func withoutSpare(text string, c change) string {
 	return setting.ReplaceAllString(text, "${1}"+c.Address.Addr().String())
 }
 
-func (w Worker) edit(change func(text string) string) error {
+func (w SpareWorker) edit(change func(text string) string) error {
 	if w.File == "" {
 		return nil
 	}

@@ -37,7 +37,7 @@ func serve(args []string) error {
 	if err != nil {
 		return err
 	}
-	link, err := tap.Open(linkFD, mtu)
+	link, err := tap.openTap(linkFD, mtu)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ const (
 func (l *Link) startServer(mtu int) error {
 	var link *os.File
 	err := network.Within(l.NetNS, func() (err error) {
-		link, err = tap.Create(LinkName)
+		link, err = tap.createTap(LinkName)
 		return err
 	})
 	if err != nil {

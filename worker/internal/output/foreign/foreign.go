@@ -1,5 +1,5 @@
 // Package foreign reads the logs that other programs keep of adopted workloads: systemd's journal, and those of container
-// managers. Start with Copy.
+// managers. Start with CopyForeign.
 //
 // Such a log has no offsets. A position in it is the time of a line in nanoseconds, plus the number of earlier lines with
 // the same time. So a reader can go on with the log of another host, as exactly as the clocks agree.
@@ -22,19 +22,19 @@ const (
 	maxPiece        = 64 << 10
 )
 
-// Line is one entry of a log. Text ends in a newline, unless the next entry continues it.
-type Line struct {
+// ForeignLine is one entry of a log. Text ends in a newline, unless the next entry continues it.
+type ForeignLine struct {
 	Time time.Time
 	Text []byte
 }
 
-// Reader calls got for the lines of a log, one at a time and the oldest first. Of opts it reads Stream, Tail, Follow and
+// ForeignLog calls got for the lines of a log, one at a time and the oldest first. Of opts it reads Stream, Tail, Follow and
 // Since; it may return lines before Since.
-type Reader func(ctx context.Context, opts workerapi.LogOptions, got func(Line) error) error
+type ForeignLog func(ctx context.Context, opts workerapi.LogOptions, got func(ForeignLine) error) error
 
-// Copy copies a log to w. With opts.Follow it goes on until ctx is done or exit is closed. exit is nil if the program has
+// CopyForeign copies a log to w. With opts.Follow it goes on until ctx is done or exit is closed. exit is nil if the program has
 // ended.
-func Copy(ctx context.Context, read Reader, opts workerapi.LogOptions, exit <-chan struct{}, w io.Writer) error {
+func CopyForeign(ctx context.Context, read ForeignLog, opts workerapi.LogOptions, exit <-chan struct{}, w io.Writer) error {
 	if !slices.Contains([]string{"", "stdout", "stderr"}, opts.Stream) {
 		return errs.New(errs.Invalid, "there is no stream %q", opts.Stream).WithNext("choose stdout or stderr")
 	}
@@ -62,7 +62,7 @@ func Copy(ctx context.Context, read Reader, opts workerapi.LogOptions, exit <-ch
 const pieceStream = "stdout"
 
 type copier struct {
-	read Reader
+	read ForeignLog
 	opts workerapi.LogOptions
 	to   io.Writer
 	at   int64 // the position of the newest line that was copied, or 0
@@ -89,7 +89,7 @@ func (c *copier) copy(ctx context.Context, follow bool) error {
 	}
 	var last time.Time
 	var at int64
-	return c.read(ctx, opts, func(l Line) error {
+	return c.read(ctx, opts, func(l ForeignLine) error {
 		if at++; !l.Time.Equal(last) {
 			last, at = l.Time, l.Time.UnixNano()
 		}

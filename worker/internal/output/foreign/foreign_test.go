@@ -11,8 +11,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-func logOf(text *string) Reader {
-	return func(ctx context.Context, opts workerapi.LogOptions, got func(Line) error) error {
+func logOf(text *string) ForeignLog {
+	return func(ctx context.Context, opts workerapi.LogOptions, got func(ForeignLine) error) error {
 		_, err := ReadStamped(strings.NewReader(*text), got)
 		if opts.Follow {
 			<-ctx.Done()
@@ -28,7 +28,7 @@ func TestAReaderGoesOnAfterAnyLineAlsoAmongThoseOfOneInstant(t *testing.T) {
 	text, opts := first+"a\n"+second+"b\n"+second+"c\n", workerapi.LogOptions{Pieces: true}
 	for _, want := range []string{"a\nb\nc\n", "b\nc\n", "c\n", ""} {
 		got := ""
-		err := Copy(t.Context(), logOf(&text), opts, nil, &workerapi.PieceReader{Got: func(p workerapi.Piece) error {
+		err := CopyForeign(t.Context(), logOf(&text), opts, nil, &workerapi.PieceReader{Got: func(p workerapi.Piece) error {
 			if got == "" {
 				opts.From = map[string]int64{p.Stream: p.At + int64(len(p.Data))}
 			}
@@ -52,7 +52,7 @@ func TestFollowingEndsWithTheLastWordsOfTheProgram(t *testing.T) {
 		}()
 		var got strings.Builder
 		opts := workerapi.LogOptions{Follow: true, Since: time.Date(2026, 3, 7, 12, 0, 1, 0, time.UTC)}
-		if err := Copy(t.Context(), logOf(&text), opts, exit, &got); err != nil || got.String() != long+"bye" {
+		if err := CopyForeign(t.Context(), logOf(&text), opts, exit, &got); err != nil || got.String() != long+"bye" {
 			t.Errorf("got %d bytes, %.20q, %v", got.Len(), &got, err)
 		}
 	})
@@ -63,7 +63,7 @@ func TestEveryFormOfAJournalsFieldIsRead(t *testing.T) {
 	for _, message := range []string{`"text"`, `[104,105,10]`, `null`, `["a","b"]`} {
 		entries += `{"__REALTIME_TIMESTAMP":"1772884800000000","SYSLOG_IDENTIFIER":"db","MESSAGE":` + message + "}\n"
 	}
-	err := readEntries(strings.NewReader(entries), func(l Line) error { got += string(l.Text); return nil })
+	err := readEntries(strings.NewReader(entries), func(l ForeignLine) error { got += string(l.Text); return nil })
 	if got = regexp.MustCompile(`Mar .* db: `).ReplaceAllString(got, ""); err != nil || got != "text\nhi\n\n[\"a\",\"b\"]\n" {
 		t.Errorf("got %q, %v", got, err)
 	}

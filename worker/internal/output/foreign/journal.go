@@ -16,8 +16,8 @@ import (
 )
 
 // Journal returns the reader of what this host's journal has from and about a unit.
-func Journal(unit string) Reader {
-	return func(ctx context.Context, opts workerapi.LogOptions, got func(Line) error) error {
+func Journal(unit string) ForeignLog {
+	return func(ctx context.Context, opts workerapi.LogOptions, got func(ForeignLine) error) error {
 		if opts.Stream != "" {
 			return errs.New(errs.Invalid, "the journal of %s does not tell stdout from stderr", unit).WithNext("leave out --stream")
 		}
@@ -55,7 +55,7 @@ func journalArgs(unit string, opts workerapi.LogOptions) []string {
 }
 
 // readEntries reads journalctl's JSON. A line gets its time and its program, because programs leave these to the journal.
-func readEntries(r io.Reader, got func(Line) error) error {
+func readEntries(r io.Reader, got func(ForeignLine) error) error {
 	for in := json.NewDecoder(r); ; {
 		var e struct {
 			Micros  int64        `json:"__REALTIME_TIMESTAMP,string"`
@@ -68,7 +68,7 @@ func readEntries(r io.Reader, got func(Line) error) error {
 			return errs.New(errs.Failed, "read journalctl's output: %w", err)
 		}
 		at := time.UnixMicro(e.Micros)
-		if err := got(Line{at, fmt.Appendf(nil, "%s %s: %s\n", at.Format(time.Stamp), e.Program, bytes.TrimSuffix(e.Message, []byte("\n")))}); err != nil {
+		if err := got(ForeignLine{at, fmt.Appendf(nil, "%s %s: %s\n", at.Format(time.Stamp), e.Program, bytes.TrimSuffix(e.Message, []byte("\n")))}); err != nil {
 			return err
 		}
 	}

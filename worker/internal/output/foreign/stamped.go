@@ -9,21 +9,21 @@ import (
 )
 
 // Stamped parses a line that begins with its time, as docker and podman print it with --timestamps.
-func Stamped(text []byte) (l Line, ok bool) {
+func Stamped(text []byte) (l ForeignLine, ok bool) {
 	stamp, rest, _ := bytes.Cut(text, []byte(" "))
 	at, err := time.Parse(time.RFC3339Nano, string(stamp))
-	return Line{at, rest}, err == nil
+	return ForeignLine{at, rest}, err == nil
 }
 
 // ReadStamped calls got for each line of r that begins with its time. It returns the last of the other lines, which are
 // the manager's own messages.
-func ReadStamped(r io.Reader, got func(Line) error) (message []byte, err error) {
-	var last Line
+func ReadStamped(r io.Reader, got func(ForeignLine) error) (message []byte, err error) {
+	var last ForeignLine
 	for in, continues := bufio.NewReaderSize(r, maxPiece), false; ; {
 		text, err := in.ReadSlice('\n')
 		l, ok := Stamped(text)
 		if continues {
-			l, ok = Line{last.Time, text}, true
+			l, ok = ForeignLine{last.Time, text}, true
 		}
 		if ok {
 			if err := got(l); err != nil {

@@ -19,10 +19,10 @@ func TestWritesAreBlamedOnlyIfWritingLessWouldHelp(t *testing.T) {
 		"many idle processes":      {track.RoundStats{Processes: 100}, false},
 		"many processes that work": {track.RoundStats{Emitted: 40_000, Processes: 100}, false},
 	} {
-		round := Round{Since: time.Second, Round: workerapi.Round{N: 2, Track: c.found.RoundReport, Took: time.Second}}
-		made := []Round{round, round}
-		p := Predict(made, 50_000, Watched)
-		s, _ := State{}.Next(limits, made, p)
+		round := RoundCost{Since: time.Second, Round: workerapi.Round{N: 2, Track: c.found.RoundReport, Took: time.Second}}
+		made := []RoundCost{round, round}
+		p := predict(made, 50_000, watched)
+		s, _ := RoundsState{}.Next(limits, made, p)
 		why := s.Waits(limits, time.Now())
 		for _, said := range []string{p.Advice(limits.Downtime), why.Command} {
 			if strings.Contains(said, "writes less") != c.blamed || !strings.Contains(said, "--downtime") {

@@ -6,9 +6,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// CatchUpTime is the time after which no further catch-up round starts. These rounds copy memory while CRIU waits to
+// catchUpTime is the time after which no further catch-up round starts. These rounds copy memory while CRIU waits to
 // freeze the tree, and new connections are held back meanwhile.
-const CatchUpTime = 200 * time.Millisecond
+const catchUpTime = 200 * time.Millisecond
 
 const (
 	// fewPages is the number of pages that the freeze sends in less time than CRIU's dump takes.
@@ -17,21 +17,21 @@ const (
 	mostCatchUps = 3
 )
 
-// CatchesUp reports whether catch-up rounds would shorten the blackout after these rounds. They would not if the tree
+// catchesUp reports whether catch-up rounds would shorten the blackout after these rounds. They would not if the tree
 // writes little, has slow rounds, needs a throttle, or changes mostly files, which pile up meanwhile.
-func CatchesUp(rounds []Round) bool {
+func catchesUp(rounds []RoundCost) bool {
 	n := len(rounds)
 	if n < 2 {
 		return false
 	}
 	last := rounds[n-1]
 	memory := last.Took - last.Paced - last.Files.Took
-	return last.Throttle == 0 && last.Track.Emitted > fewPages/2 && memory < CatchUpTime/2 && last.Files.Sent < int64(last.Track.Emitted)*1024
+	return last.Throttle == 0 && last.Track.Emitted > fewPages/2 && memory < catchUpTime/2 && last.Files.Sent < int64(last.Track.Emitted)*1024
 }
 
-// CatchesUpAgain reports whether another catch-up round is worth making after those in made. The freeze reads the last
+// catchesUpAgain reports whether another catch-up round is worth making after those in made. The freeze reads the last
 // round's pages again, so the rounds continue while they shrink by a tenth.
-func CatchesUpAgain(made []workerapi.Round) bool {
+func catchesUpAgain(made []workerapi.Round) bool {
 	switch n := len(made); {
 	case n == 0:
 		return true

@@ -9,24 +9,24 @@ import (
 
 func TestOnlyQuickRoundsOfMemoryAreFollowedByACatchUp(t *testing.T) {
 	for why, c := range map[string]struct {
-		change func(last *Round)
+		change func(last *RoundCost)
 		want   bool
 	}{
-		"quick rounds":          {func(*Round) {}, true},
-		"few pages":             {func(r *Round) { r.Track.Emitted = 10 }, false},
-		"a slow round":          {func(r *Round) { r.Took = time.Second }, false},
-		"slow only by yielding": {func(r *Round) { r.Took, r.Paced = r.Took+time.Second, time.Second }, true},
-		"a throttle":            {func(r *Round) { r.Throttle = 20 }, false},
-		"files change more":     {func(r *Round) { r.Files.Sent = 10 << 20 }, false},
-		"a log grows by a line": {func(r *Round) { r.Files.Sent = 100 }, true},
+		"quick rounds":          {func(*RoundCost) {}, true},
+		"few pages":             {func(r *RoundCost) { r.Track.Emitted = 10 }, false},
+		"a slow round":          {func(r *RoundCost) { r.Took = time.Second }, false},
+		"slow only by yielding": {func(r *RoundCost) { r.Took, r.Paced = r.Took+time.Second, time.Second }, true},
+		"a throttle":            {func(r *RoundCost) { r.Throttle = 20 }, false},
+		"files change more":     {func(r *RoundCost) { r.Files.Sent = 10 << 20 }, false},
+		"a log grows by a line": {func(r *RoundCost) { r.Files.Sent = 100 }, true},
 	} {
 		made := rounds(100_000, 1000)
 		c.change(&made[1])
-		if got := CatchesUp(made); got != c.want {
+		if got := catchesUp(made); got != c.want {
 			t.Errorf("%s: %t", why, got)
 		}
 	}
-	if CatchesUp(rounds(1000)) {
+	if catchesUp(rounds(1000)) {
 		t.Error("one round says nothing of how fast the tree writes")
 	}
 }
@@ -47,7 +47,7 @@ func TestCatchUpRoundsEndWhenTheyStopShrinking(t *testing.T) {
 		for _, r := range rounds(c.found...) {
 			made = append(made, r.Round)
 		}
-		if got := CatchesUpAgain(made); got != c.want {
+		if got := catchesUpAgain(made); got != c.want {
 			t.Errorf("after %v: %t", c.found, got)
 		}
 	}

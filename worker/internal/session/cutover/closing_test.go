@@ -12,19 +12,19 @@ func TestRoundsGoOnWithinTheBudgetWhileTheyHelp(t *testing.T) {
 	for _, c := range []struct {
 		why    string
 		limits Limits
-		rounds []Round
+		rounds []RoundCost
 		want   Choice
 		closes bool
 	}{
-		{"the second round reads all memory again", fast, rounds(50_000), Again, false},
-		{"they shrink", fast, rounds(50_000, 20_000), Again, true},
-		{"little is left", fast, rounds(50_000, 10), Freeze, true},
-		{"they do not shrink", fast, rounds(50_000, 20_000, 19_000), Freeze, true},
-		{"the first closing round has yet to show", fast, closed, Again, true},
-		{"none are left", fast, rounds(50_000, 20_000, 9_000, 4_000), Freeze, true},
-		{"a gentle source rests too long to gain", gentle, rounds(50_000, 20_000), Freeze, false},
+		{"the second round reads all memory again", fast, rounds(50_000), again, false},
+		{"they shrink", fast, rounds(50_000, 20_000), again, true},
+		{"little is left", fast, rounds(50_000, 10), freeze, true},
+		{"they do not shrink", fast, rounds(50_000, 20_000, 19_000), freeze, true},
+		{"the first closing round has yet to show", fast, closed, again, true},
+		{"none are left", fast, rounds(50_000, 20_000, 9_000, 4_000), freeze, true},
+		{"a gentle source rests too long to gain", gentle, rounds(50_000, 20_000), freeze, false},
 	} {
-		s, got := State{}.Next(c.limits, c.rounds, Predict(c.rounds, 50_000, Watched))
+		s, got := RoundsState{}.Next(c.limits, c.rounds, predict(c.rounds, 50_000, watched))
 		if closes := s.Closes(c.limits, c.rounds); got != c.want || closes != c.closes {
 			t.Errorf("%s: choice %d, closing %t; want %d, %t", c.why, got, closes, c.want, c.closes)
 		}
@@ -33,13 +33,13 @@ func TestRoundsGoOnWithinTheBudgetWhileTheyHelp(t *testing.T) {
 
 func TestAPredictionCountsLastingLoadAndDistance(t *testing.T) {
 	made := rounds(1000, 10)
-	idle := Predict(made, 1000, Watched)
+	idle := predict(made, 1000, watched)
 	made[1].Load, made[1].Trip = 2, 60*time.Millisecond
-	if p := Predict(made, 1000, Watched); p.Own != idle.Own || p.Link != idle.Link+120*time.Millisecond {
+	if p := predict(made, 1000, watched); p.Own != idle.Own || p.Link != idle.Link+120*time.Millisecond {
 		t.Errorf("far, and busy once: %+v; idle and near: %+v", p, idle)
 	}
 	made[0].Load = 2
-	if p := Predict(made, 1000, Watched); p.Own != 3*idle.Own {
+	if p := predict(made, 1000, watched); p.Own != 3*idle.Own {
 		t.Errorf("busy: %s, idle: %s", p.Own, idle.Own)
 	}
 }
@@ -52,14 +52,14 @@ func TestASourceStopsYieldingBeforeItGivesUpOnRounds(t *testing.T) {
 		"rounds shrink, and then stall":     {2_000_000, 600_000, 590_000},
 	} {
 		made := rounds(found...)
-		s, do := State{}.Next(limits, made, Predict(made, found[0], Watched))
-		if do != Again || !s.Closes(limits, made) {
+		s, do := RoundsState{}.Next(limits, made, predict(made, found[0], watched))
+		if do != again || !s.Closes(limits, made) {
 			t.Errorf("%s: choice %d, closing %t", name, do, s.Closes(limits, made))
 		}
 	}
 	made := rounds(2_000_000, 1_900_000, 1_900_000, 1_900_000)
 	made[2].Closing, made[3].Closing = true, true
-	if _, do := (State{}).Next(limits, made, Predict(made, 2_000_000, Watched)); do != Freeze {
+	if _, do := (RoundsState{}).Next(limits, made, predict(made, 2_000_000, watched)); do != freeze {
 		t.Errorf("closing rounds do not help either, and the choice is %d", do)
 	}
 }

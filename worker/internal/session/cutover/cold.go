@@ -11,22 +11,22 @@ const (
 	// A cold move's rounds go on until one is shorter than briefRound, or takes more than littleGain of the one before.
 	briefRound = 100 * time.Millisecond
 	littleGain = 0.8
-	// ColdRounds is how many rounds yield to other programs. Later ones are closing, and show what the last pass takes.
-	ColdRounds = 2
+	// coldRounds is how many rounds yield to other programs. Later ones are closing, and show what the last pass takes.
+	coldRounds = 2
 )
 
-// ColdIsReady reports whether another round would not shorten a cold move's downtime. rounds has at least one.
-func ColdIsReady(rounds []workerapi.Round, most int) bool {
+// coldIsReady reports whether another round would not shorten a cold move's downtime. rounds has at least one.
+func coldIsReady(rounds []workerapi.Round, most int) bool {
 	last := rounds[len(rounds)-1]
 	if last.N >= most {
 		return true
 	}
-	return last.N > ColdRounds && (last.Took <= briefRound || float64(last.Took) > littleGain*float64(rounds[len(rounds)-2].Took))
+	return last.N > coldRounds && (last.Took <= briefRound || float64(last.Took) > littleGain*float64(rounds[len(rounds)-2].Took))
 }
 
-// PredictCold returns the parts of a cold move's downtime. round is how long the latest took, and past lists the
+// predictCold returns the parts of a cold move's downtime. round is how long the latest took, and past lists the
 // workload's cold moves, newest first.
-func PredictCold(round time.Duration, past []workerapi.PastMove) workerapi.Expected {
+func predictCold(round time.Duration, past []workerapi.PastMove) workerapi.Expected {
 	var all []sample
 	age := 1.0
 	for _, p := range past {

@@ -43,7 +43,7 @@ func TestWhatMovesTookCorrectsWhatIsExpected(t *testing.T) {
 // Predictions adapt within a few moves to a host that is 1.8 times slower, plus or minus 10%.
 func TestPredictionsComeWithinAQuarter(t *testing.T) {
 	var past []workerapi.PastMove
-	own := func(pages uint64) time.Duration { return Predict(rounds(pages, 10), pages, Watched).Own }
+	own := func(pages uint64) time.Duration { return predict(rounds(pages, 10), pages, watched).Own }
 	for n := range 12 {
 		raw := own(uint64(20_000 + 5_000*(n%5)))
 		real := time.Duration(float64(raw) * (1.8 + 0.15*math.Sin(float64(n))))

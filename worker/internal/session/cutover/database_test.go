@@ -10,7 +10,7 @@ import (
 
 // databaseRounds are measured rounds of a PostgreSQL with 1 GiB of buffers, beside its clients on two CPUs. The link
 // carries 10 Gbit/s. scanning and filesPaced are estimated. Such moves pause it for half a second to a second.
-func databaseRounds() (all []Round) {
+func databaseRounds() (all []RoundCost) {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	for i, r := range []struct {
 		emitted, wire               uint64
@@ -27,10 +27,10 @@ func databaseRounds() (all []Round) {
 		{2374, 2, 820, 0, 600, 13, 155, 88, 0},
 	} {
 		stats := track.RoundStats{Emitted: r.emitted, Shared: 265_000, Processes: 15, Mappings: 2736}
-		round := Round{
+		round := RoundCost{
 			Round: workerapi.Round{N: i + 1, Track: stats.RoundReport, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: ms(r.took)},
 			Paced: ms(r.paced), Scanning: ms(r.scanning),
-			Files: Files{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.scan), Paced: ms(r.filesPaced)},
+			Files: FilesCost{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.scan), Paced: ms(r.filesPaced)},
 		}
 		if i > 0 {
 			round.Since = all[i-1].Took
@@ -41,22 +41,22 @@ func databaseRounds() (all []Round) {
 }
 
 func TestHashingSharedMemoryIsNotTakenForASlowLink(t *testing.T) {
-	if p := Predict(databaseRounds(), 275_000, Watched); p.Blackout < 500*time.Millisecond || p.Blackout > time.Second {
+	if p := predict(databaseRounds(), 275_000, watched); p.Blackout < 500*time.Millisecond || p.Blackout > time.Second {
 		t.Errorf("predicted %+v", p)
 	}
 }
 
 func TestYieldingWhileFilesAreSentIsNotTakenForASlowLink(t *testing.T) {
-	if p := Predict(databaseRounds()[:1], 275_000, Watched); p.Rate < 20e6 {
+	if p := predict(databaseRounds()[:1], 275_000, watched); p.Rate < 20e6 {
 		t.Errorf("the link is said to carry %.0f bytes a second", p.Rate)
 	}
 }
 
 func TestSharedMemoryLengthensThePrediction(t *testing.T) {
 	rounds := databaseRounds()
-	small := Predict(rounds, 275_000, Watched)
+	small := predict(rounds, 275_000, watched)
 	rounds[len(rounds)-1].Track.Shared *= 16
-	if more := Predict(rounds, 275_000, Watched).Own - small.Own; more < time.Second {
+	if more := predict(rounds, 275_000, watched).Own - small.Own; more < time.Second {
 		t.Errorf("15 GiB more to hash add only %s", more)
 	}
 }

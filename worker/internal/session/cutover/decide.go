@@ -8,9 +8,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// MinRest is the least time between the starts of two rounds while a source only waits. It is short enough to keep the
+// minRest is the least time between the starts of two rounds while a source only waits. It is short enough to keep the
 // copy fresh, long enough to cost the tree little, and long enough to measure how fast the tree writes.
-const MinRest = 250 * time.Millisecond
+const minRest = 250 * time.Millisecond
 
 const (
 	throttleStep = 20 // percent
@@ -39,8 +39,8 @@ type Limits struct {
 	Gentle   bool          // rest between rounds for as long as they take
 }
 
-// LimitsOf returns the limits for validated options.
-func LimitsOf(o workerapi.MoveOptions) Limits {
+// limitsOf returns the limits for validated options.
+func limitsOf(o workerapi.MoveOptions) Limits {
 	o = o.Resolved()
 	return Limits{
 		Rounds: o.MaxRounds, Downtime: o.Downtime, Strict: *o.DowntimeStrict, Patience: *o.Patience, Throttle: *o.Throttle,
@@ -65,13 +65,13 @@ type Choice int
 
 // The choices.
 const (
-	Again  Choice = iota // copy another round: it may make the blackout shorter
-	Freeze               // rounds have done enough, or all they can
-	GiveUp               // the user prefers no move to one that exceeds the budget
+	again  Choice = iota // copy another round: it may make the blackout shorter
+	freeze               // rounds have done enough, or all they can
+	giveUp               // the user prefers no move to one that exceeds the budget
 )
 
-// State carries the decision from round to round. Start with the zero State.
-type State struct {
+// RoundsState carries the decision from round to round. Start with the zero RoundsState.
+type RoundsState struct {
 	Waited   time.Duration // for a quiet moment
 	Throttle int           // the throttle to apply, in percent
 	Best     time.Duration // the shortest blackout predicted since rounds stopped helping, or the throttle was raised
@@ -83,49 +83,49 @@ type State struct {
 }
 
 // Next returns the new state and what to do after the last of rounds. p is their prediction.
-func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
+func (s RoundsState) Next(l Limits, rounds []RoundCost, p Prediction) (RoundsState, Choice) {
 	last := rounds[len(rounds)-1]
 	if p.Blackout <= l.Downtime {
 		if !s.settled && worthARound(l, rounds, p) {
-			return s, Again
+			return s, again
 		}
-		return s, Freeze
+		return s, freeze
 	}
 	if !s.settled {
 		if l.Strict && l.Patience <= briefWait && p.farOver(l, p.Floor) {
-			return State{settled: true, Best: p.Floor}, GiveUp
+			return RoundsState{settled: true, Best: p.Floor}, giveUp
 		}
 		if last.N < l.Rounds && (last.N == 1 || !p.littleToGain(l)) && (!stalled(rounds) || yieldedForSize(l, rounds)) {
-			return s, Again
+			return s, again
 		}
-		s = State{settled: true, Best: p.Blackout}
+		s = RoundsState{settled: true, Best: p.Blackout}
 	} else {
 		s.Waited += last.Since
 	}
 	s.rounds, s.Best, s.overBudgetWhenIdle = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
 	if p.outOfReach(l) && l.Patience <= briefWait {
 		if l.Strict {
-			return s, GiveUp
+			return s, giveUp
 		}
 		s.Waited = max(s.Waited, l.Patience)
 	}
 	switch {
 	case s.Waited < l.Patience:
-		return s, Again
+		return s, again
 	case !l.Strict && p.littleToGain(l):
-		return s, Freeze
+		return s, freeze
 	case s.Throttle > 0 && !s.throttleTried(l, rounds):
-		return s, Again
+		return s, again
 	case s.Throttle < l.Throttle:
 		s.Throttle, s.rounds, s.Best = min(s.Throttle+throttleStep, l.Throttle), 0, p.Blackout
-		return s, Again
+		return s, again
 	case l.Strict:
-		return s, GiveUp
+		return s, giveUp
 	case p.Blackout*10 <= s.Best*11 || s.tries >= extraTries:
-		return s, Freeze
+		return s, freeze
 	}
 	s.tries++
-	return s, Again
+	return s, again
 }
 
 // outOfReach reports whether the blackout would be long and far over the budget even without writes and on idle hosts.
@@ -146,14 +146,14 @@ func (p Prediction) littleToGain(l Limits) bool {
 }
 
 // worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.
-func worthARound(l Limits, rounds []Round, p Prediction) bool {
+func worthARound(l Limits, rounds []RoundCost, p Prediction) bool {
 	n := rounds[len(rounds)-1].N
 	return n < l.Rounds && p.Changes > negligible && !stalled(rounds) && (n == 1 || !l.Gentle)
 }
 
 // Closes reports whether the next round is a closing round. Such a round does not yield the CPU: the faster it is, the
 // less remains for the freeze. The first two rounds read all memory and never qualify.
-func (s State) Closes(l Limits, rounds []Round) bool {
+func (s RoundsState) Closes(l Limits, rounds []RoundCost) bool {
 	n := len(rounds)
 	if s.Throttle > 0 { // the tree is slowed down so that copying catches up
 		return true
@@ -167,13 +167,13 @@ func (s State) Closes(l Limits, rounds []Round) bool {
 
 // yieldedForSize reports whether the last round left the CPUs to others only because many pages were left. If such a
 // round has stalled, a closing round may still catch up.
-func yieldedForSize(l Limits, rounds []Round) bool {
+func yieldedForSize(l Limits, rounds []RoundCost) bool {
 	n := len(rounds)
 	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
 }
 
 // Waits returns the reason to show while the source waits for a quiet moment, and otherwise the zero Reason.
-func (s State) Waits(l Limits, now time.Time) reason.Reason {
+func (s RoundsState) Waits(l Limits, now time.Time) reason.Reason {
 	if !s.settled || s.Waited >= l.Patience {
 		return reason.Reason{}
 	}
@@ -189,13 +189,13 @@ func (s State) Waits(l Limits, now time.Time) reason.Reason {
 
 // throttleTried reports whether rounds have shown that this throttle is not enough. A round that began before it was
 // raised says little; after that one, rounds may help again.
-func (s State) throttleTried(l Limits, rounds []Round) bool {
+func (s RoundsState) throttleTried(l Limits, rounds []RoundCost) bool {
 	return s.rounds > 1 && (stalled(rounds) || s.rounds >= l.Rounds)
 }
 
 // stalled reports whether rounds have stopped shrinking: the last of three or more found at least 90% as much as the
 // one before, in both memory and files.
-func stalled(rounds []Round) bool {
+func stalled(rounds []RoundCost) bool {
 	n := len(rounds)
 	if n >= 3 && rounds[n-1].Closing && !rounds[n-2].Closing { // it has found what was written during a slow round
 		return false
@@ -204,12 +204,12 @@ func stalled(rounds []Round) bool {
 }
 
 // Rest returns how long to wait before the round that follows last.
-func (s State) Rest(l Limits, last Round) time.Duration {
+func (s RoundsState) Rest(l Limits, last RoundCost) time.Duration {
 	switch {
 	case l.Gentle:
-		return min(max(last.Took, MinRest), maxRest)
+		return min(max(last.Took, minRest), maxRest)
 	case s.settled: // a longer pause would let the tree undo the rounds' gains
-		return max(0, MinRest-last.Took)
+		return max(0, minRest-last.Took)
 	}
 	return 0
 }

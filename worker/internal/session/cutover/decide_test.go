@@ -11,8 +11,8 @@ import (
 )
 
 // rounds makes reports of rounds that found so many pages each and sent them at 100 MB/s.
-func rounds(found ...uint64) []Round {
-	var out []Round
+func rounds(found ...uint64) []RoundCost {
+	var out []RoundCost
 	before := time.Duration(0)
 	for i, n := range found {
 		out = append(out, round(i+1, n, before, 0, found[0]))
@@ -21,11 +21,11 @@ func rounds(found ...uint64) []Round {
 	return out
 }
 
-func round(n int, found uint64, since time.Duration, throttle int, pages uint64) Round {
+func round(n int, found uint64, since time.Duration, throttle int, pages uint64) RoundCost {
 	wire := found * 4096
 	took := max(time.Duration(float64(wire)/100e6*float64(time.Second)), 50*time.Millisecond)
 	r := workerapi.Round{N: n, Track: engine.RoundReport{Emitted: found, Scanned: pages}, PagesSent: found, WireBytes: wire, Took: took}
-	return Round{Round: r, Since: since, Throttle: throttle}
+	return RoundCost{Round: r, Since: since, Throttle: throttle}
 }
 
 func TestWhenRoundsHaveDoneWhatTheyCan(t *testing.T) {
@@ -35,22 +35,22 @@ func TestWhenRoundsHaveDoneWhatTheyCan(t *testing.T) {
 	for _, c := range []struct {
 		why    string
 		limits Limits
-		rounds []Round
+		rounds []RoundCost
 		want   Choice
 	}{
-		{"after the first round nothing is known", Limits{Rounds: 8, Downtime: 600 * time.Millisecond}, rounds(pages), Again},
-		{"a tree that is idle", Limits{Rounds: 8, Downtime: 600 * time.Millisecond}, rounds(pages, 10), Freeze},
-		{"each round is smaller", fast, rounds(pages, 20_000, 9_000), Again},
-		{"rounds stopped shrinking", fast, rounds(pages, 20_000, 19_000), Freeze},
-		{"no rounds are left", Limits{Rounds: 2, Downtime: 300 * time.Millisecond}, rounds(pages, 20_000), Freeze},
-		{"stopped shrinking, and strict", strict, rounds(pages, 20_000, 19_000), GiveUp},
-		{"shrinking, and strict", strict, rounds(pages, 20_000, 9_000), Again},
-		{"one round allowed, and strict", Limits{Rounds: 1, Downtime: 300 * time.Millisecond, Strict: true}, rounds(pages), GiveUp},
-		{"stopped shrinking, but patient", Limits{Rounds: 8, Downtime: 300 * time.Millisecond, Patience: time.Second}, rounds(pages, 20_000, 19_000), Again},
-		{"stopped shrinking, and may be slowed down", Limits{Rounds: 8, Downtime: 300 * time.Millisecond, Throttle: 80}, rounds(pages, 20_000, 19_000), Again},
+		{"after the first round nothing is known", Limits{Rounds: 8, Downtime: 600 * time.Millisecond}, rounds(pages), again},
+		{"a tree that is idle", Limits{Rounds: 8, Downtime: 600 * time.Millisecond}, rounds(pages, 10), freeze},
+		{"each round is smaller", fast, rounds(pages, 20_000, 9_000), again},
+		{"rounds stopped shrinking", fast, rounds(pages, 20_000, 19_000), freeze},
+		{"no rounds are left", Limits{Rounds: 2, Downtime: 300 * time.Millisecond}, rounds(pages, 20_000), freeze},
+		{"stopped shrinking, and strict", strict, rounds(pages, 20_000, 19_000), giveUp},
+		{"shrinking, and strict", strict, rounds(pages, 20_000, 9_000), again},
+		{"one round allowed, and strict", Limits{Rounds: 1, Downtime: 300 * time.Millisecond, Strict: true}, rounds(pages), giveUp},
+		{"stopped shrinking, but patient", Limits{Rounds: 8, Downtime: 300 * time.Millisecond, Patience: time.Second}, rounds(pages, 20_000, 19_000), again},
+		{"stopped shrinking, and may be slowed down", Limits{Rounds: 8, Downtime: 300 * time.Millisecond, Throttle: 80}, rounds(pages, 20_000, 19_000), again},
 	} {
-		o := Predict(c.rounds, pages, Imaged)
-		if _, got := (State{}).Next(c.limits, c.rounds, o); got != c.want {
+		o := predict(c.rounds, pages, imaged)
+		if _, got := (RoundsState{}).Next(c.limits, c.rounds, o); got != c.want {
 			t.Errorf("%s: choice %d, want %d (prediction %+v)", c.why, got, c.want, o)
 		}
 	}
@@ -64,7 +64,7 @@ type program func(at time.Duration) float64
 var costly = Costs{Way: wayWatched, fixed: 110 * time.Millisecond, page: perGiB(400 * time.Millisecond), dirty: perGiB(1500 * time.Millisecond)}
 
 // travel plays a source: it makes rounds of a program until the source freezes the tree or gives up.
-func travel(t *testing.T, l Limits, pages uint64, writes program) (c State, do Choice, done []Round, levels []int) {
+func travel(t *testing.T, l Limits, pages uint64, writes program) (c RoundsState, do Choice, done []RoundCost, levels []int) {
 	t.Helper()
 	at, before, throttle, lastThrottle := time.Duration(0), time.Duration(0), 0, 0
 	for n := 1; n < 500; n++ {
@@ -76,12 +76,12 @@ func travel(t *testing.T, l Limits, pages uint64, writes program) (c State, do C
 		made.Closing = c.Closes(l, done)
 		done = append(done, made)
 		lastThrottle = throttle
-		c, do = c.Next(l, done, Predict(done, pages, costly))
+		c, do = c.Next(l, done, predict(done, pages, costly))
 		if c.Throttle != throttle {
 			throttle = c.Throttle
 			levels = append(levels, throttle)
 		}
-		if do != Again {
+		if do != again {
 			return c, do, done, levels
 		}
 		before = done[n-1].Took + c.Rest(l, done[n-1])
@@ -100,7 +100,7 @@ func steady(rate float64) program { return func(time.Duration) float64 { return 
 
 func TestPoliciesOnTreesThatNeverSettle(t *testing.T) {
 	const pages = 65_536 // 256 MB; the link takes 24,400 pages a second
-	resolved := func(p migration.Policy) Limits { return LimitsOf(workerapi.MoveOptions{Policy: p}) }
+	resolved := func(p migration.Policy) Limits { return limitsOf(workerapi.MoveOptions{Policy: p}) }
 	quietAt := func(from, to time.Duration) program {
 		return func(at time.Duration) float64 {
 			if at >= from && at < to {
@@ -117,19 +117,19 @@ func TestPoliciesOnTreesThatNeverSettle(t *testing.T) {
 		within   bool
 		Throttle int
 	}{
-		{"idle, gentle", migration.Gentle, steady(100), Freeze, true, 0},
-		{"idle, must-move", migration.MustMove, steady(100), Freeze, true, 0},
-		{"busy: fast goes over the budget at once", migration.Fast, steady(30_000), Freeze, false, 0},
-		{"busy: gentle waits and gives up", migration.Gentle, steady(30_000), GiveUp, false, 0},
-		{"busy: must-move slows it down until it fits", migration.MustMove, steady(32_000), Freeze, true, 80},
-		{"a little too busy: it is slowed down no more than it needs", migration.MustMove, steady(21_500), Freeze, true, 60},
-		{"far too busy: must-move goes over the budget, slowed down", migration.MustMove, steady(200_000), Freeze, false, 80},
-		{"a quiet moment: gentle finds it", migration.Gentle, quietAt(20*time.Second, 25*time.Second), Freeze, true, 0},
-		{"a quiet moment: must-move finds it before it slows anything down", migration.MustMove, quietAt(9*time.Second, 14*time.Second), Freeze, true, 0},
+		{"idle, gentle", migration.Gentle, steady(100), freeze, true, 0},
+		{"idle, must-move", migration.MustMove, steady(100), freeze, true, 0},
+		{"busy: fast goes over the budget at once", migration.Fast, steady(30_000), freeze, false, 0},
+		{"busy: gentle waits and gives up", migration.Gentle, steady(30_000), giveUp, false, 0},
+		{"busy: must-move slows it down until it fits", migration.MustMove, steady(32_000), freeze, true, 80},
+		{"a little too busy: it is slowed down no more than it needs", migration.MustMove, steady(21_500), freeze, true, 60},
+		{"far too busy: must-move goes over the budget, slowed down", migration.MustMove, steady(200_000), freeze, false, 80},
+		{"a quiet moment: gentle finds it", migration.Gentle, quietAt(20*time.Second, 25*time.Second), freeze, true, 0},
+		{"a quiet moment: must-move finds it before it slows anything down", migration.MustMove, quietAt(9*time.Second, 14*time.Second), freeze, true, 0},
 	} {
 		l := resolved(c.policy)
 		_, do, done, levels := travel(t, l, pages, c.writes)
-		o := Predict(done, pages, costly)
+		o := predict(done, pages, costly)
 		top := 0
 		for i, level := range levels {
 			if level != min(throttleStep*(i+1), l.Throttle) {
@@ -148,13 +148,13 @@ func TestAWaitIsBounded(t *testing.T) {
 	for _, patience := range []time.Duration{0, time.Second, 10 * time.Second} {
 		l := Limits{Rounds: 8, Downtime: 200 * time.Millisecond, Strict: true, Patience: patience, Throttle: 80}
 		c, do, _, _ := travel(t, l, pages, steady(200_000))
-		if do != GiveUp || c.Waited < patience {
+		if do != giveUp || c.Waited < patience {
 			t.Errorf("with a patience of %s: choice %d after %s", patience, do, c.Waited)
 		}
 		_, do, done, _ := travel(t, Limits{Rounds: 8, Downtime: l.Downtime, Patience: patience}, pages, func(at time.Duration) float64 {
 			return 30_000 + 20_000*float64(at.Milliseconds()%7) // no round is ever as good as the one before it
 		})
-		if do != Freeze || len(done) > 200 {
+		if do != freeze || len(done) > 200 {
 			t.Errorf("with a patience of %s: choice %d after %d rounds", patience, do, len(done))
 		}
 	}
@@ -169,25 +169,25 @@ func TestAThrottleIsJudgedByARoundOfItsOwn(t *testing.T) {
 }
 
 func TestAGentleSourceRestsAsLongAsItWorks(t *testing.T) {
-	l := LimitsOf(workerapi.MoveOptions{Policy: migration.Gentle})
+	l := limitsOf(workerapi.MoveOptions{Policy: migration.Gentle})
 	for _, took := range []time.Duration{time.Millisecond, time.Second, time.Hour} {
-		rest := State{}.Rest(l, Round{Round: workerapi.Round{Took: took}})
-		if rest < MinRest || rest < min(took, maxRest) || rest > maxRest {
+		rest := RoundsState{}.Rest(l, RoundCost{Round: workerapi.Round{Took: took}})
+		if rest < minRest || rest < min(took, maxRest) || rest > maxRest {
 			t.Errorf("after a round of %s it rests for %s", took, rest)
 		}
 	}
-	if rest := (State{}).Rest(LimitsOf(workerapi.MoveOptions{}), Round{Round: workerapi.Round{Took: time.Second}}); rest != 0 {
+	if rest := (RoundsState{}).Rest(limitsOf(workerapi.MoveOptions{}), RoundCost{Round: workerapi.Round{Took: time.Second}}); rest != 0 {
 		t.Errorf("a fast one rests for %s", rest)
 	}
 }
 
 func TestAPredictionGrowsWithWhatIsDirtyAndWithTheTree(t *testing.T) {
-	idle, busy := Predict(rounds(50_000, 10), 50_000, Imaged), Predict(rounds(50_000, 20_000), 50_000, Imaged)
+	idle, busy := predict(rounds(50_000, 10), 50_000, imaged), predict(rounds(50_000, 20_000), 50_000, imaged)
 	if idle.Blackout >= busy.Blackout {
 		t.Errorf("idle %s, busy %s", idle.Blackout, busy.Blackout)
 	}
-	small := Predict(rounds(1_000, 10), 1_000, Imaged)
-	if small.Blackout >= idle.Blackout || small.Blackout < Imaged.fixed {
+	small := predict(rounds(1_000, 10), 1_000, imaged)
+	if small.Blackout >= idle.Blackout || small.Blackout < imaged.fixed {
 		t.Errorf("small %s, large %s", small.Blackout, idle.Blackout)
 	}
 	if busy.DirtyRate < 9_000 || busy.DirtyRate > 11_000 { // 20,000 pages in the two seconds of the first round
@@ -197,10 +197,10 @@ func TestAPredictionGrowsWithWhatIsDirtyAndWithTheTree(t *testing.T) {
 
 // From the end of the throttle to the freeze the tree writes as fast as ever.
 func TestAPredictionReckonsWithTheThrottlesEnd(t *testing.T) {
-	done := []Round{round(1, 50_000, 0, 0, 50_000), round(2, 2_000, time.Second, 80, 50_000)}
-	slowed := Predict(done, 50_000, Watched)
+	done := []RoundCost{round(1, 50_000, 0, 0, 50_000), round(2, 2_000, time.Second, 80, 50_000)}
+	slowed := predict(done, 50_000, watched)
 	done[1].Throttle = 0
-	if free := Predict(done, 50_000, Watched); slowed.Blackout <= free.Blackout {
+	if free := predict(done, 50_000, watched); slowed.Blackout <= free.Blackout {
 		t.Errorf("slowed %s, free %s", slowed.Blackout, free.Blackout)
 	}
 }
@@ -220,13 +220,13 @@ func TestOnlyAStrictSourceCallsACutOverOff(t *testing.T) {
 func TestARoundThatMostlyReadsDoesNotLowerTheLinksRate(t *testing.T) {
 	made := rounds(300_000, 300)
 	made[1].Track.Again, made[1].Took = 300_000, 2*time.Second
-	if got, want := Predict(made, 300_000, Watched).Rate, Predict(made[:1], 300_000, Watched).Rate; got != want {
+	if got, want := predict(made, 300_000, watched).Rate, predict(made[:1], 300_000, watched).Rate; got != want {
 		t.Errorf("the rate fell from %.0f to %.0f", want, got)
 	}
 }
 
 // shaped returns rounds of a tree with that shape, each of which finds half as many pages as the one before.
-func shaped(s Shape) []Round {
+func shaped(s TreeShape) []RoundCost {
 	all := rounds(4000, 2000, 1000)
 	for i := range all {
 		all[i].Shape = s
@@ -235,40 +235,40 @@ func shaped(s Shape) []Round {
 }
 
 func TestThreadsSocketsAndDescriptorsLengthenThePause(t *testing.T) {
-	plain := Predict(shaped(Shape{}), 4000, Watched).Blackout
-	for _, s := range []Shape{{Threads: 500}, {Sockets: 2000}, {Descriptors: 10_000}} {
-		if got := Predict(shaped(s), 4000, Watched).Blackout; got < plain+100*time.Millisecond {
+	plain := predict(shaped(TreeShape{}), 4000, watched).Blackout
+	for _, s := range []TreeShape{{Threads: 500}, {Sockets: 2000}, {Descriptors: 10_000}} {
+		if got := predict(shaped(s), 4000, watched).Blackout; got < plain+100*time.Millisecond {
 			t.Errorf("%+v: %s, and %s without them", s, got, plain)
 		}
 	}
 }
 
 func TestPlainThreadsAndForksCostLess(t *testing.T) {
-	all, plain := shaped(Shape{Threads: 500}), shaped(Shape{Threads: 500, PlainThreads: 500, PlainForks: 100})
+	all, plain := shaped(TreeShape{Threads: 500}), shaped(TreeShape{Threads: 500, PlainThreads: 500, PlainForks: 100})
 	for i := range all {
 		all[i].Track.Processes, plain[i].Track.Processes = 101, 101
 	}
-	if slow, fast := Predict(all, 4000, Watched).Blackout, Predict(plain, 4000, Watched).Blackout; fast > slow/2 {
+	if slow, fast := predict(all, 4000, watched).Blackout, predict(plain, 4000, watched).Blackout; fast > slow/2 {
 		t.Errorf("%s with plain tasks, and %s without", fast, slow)
 	}
 }
 
 func TestAWideTreeIsNeitherCopiedNorThrottledInVain(t *testing.T) {
-	made := shaped(Shape{Threads: 2000})
+	made := shaped(TreeShape{Threads: 2000})
 	for _, c := range []struct {
 		why    string
 		limits Limits
 		want   Choice
 	}{
-		{"rounds still shrink", Limits{Rounds: 16, Downtime: 300 * time.Millisecond}, Freeze},
-		{"it may be throttled", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Throttle: 80}, Freeze},
-		{"no quiet moment would do", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second}, Freeze},
-		{"it is strict and patient", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second, Throttle: 80, Strict: true}, GiveUp},
-		{"its hosts may become less busy", Limits{Rounds: 16, Downtime: time.Second, Patience: time.Second}, Again},
-		{"it may lose its clients", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: time.Hour}, Again},
-		{"it is strict", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Strict: true}, GiveUp},
+		{"rounds still shrink", Limits{Rounds: 16, Downtime: 300 * time.Millisecond}, freeze},
+		{"it may be throttled", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Throttle: 80}, freeze},
+		{"no quiet moment would do", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second}, freeze},
+		{"it is strict and patient", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second, Throttle: 80, Strict: true}, giveUp},
+		{"its hosts may become less busy", Limits{Rounds: 16, Downtime: time.Second, Patience: time.Second}, again},
+		{"it may lose its clients", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: time.Hour}, again},
+		{"it is strict", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Strict: true}, giveUp},
 	} {
-		if s, got := (State{}).Next(c.limits, made, Predict(made, 4000, Watched)); got != c.want || s.Throttle > 0 {
+		if s, got := (RoundsState{}).Next(c.limits, made, predict(made, 4000, watched)); got != c.want || s.Throttle > 0 {
 			t.Errorf("%s: choice %d with a throttle of %d %%, want %d", c.why, got, s.Throttle, c.want)
 		}
 	}

@@ -14,11 +14,11 @@ const (
 	maxFound = 0.99
 )
 
-// Forecast predicts a whole move from its first rounds by running State.Next on simulated ones. It assumes that tree
+// forecast predicts a whole move from its first rounds by running RoundsState.Next on simulated ones. It assumes that tree
 // and link behave as in the last round, and that writes are spread evenly over the pages, so twice the time dirties
 // fewer than twice the pages.
-func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast {
-	now, measured, all := Predict(made, pages, c), made[len(made)-1], float64(max(pages, 1))
+func forecast(l Limits, made []RoundCost, pages uint64, c Costs) workerapi.Forecast {
+	now, measured, all := predict(made, pages, c), made[len(made)-1], float64(max(pages, 1))
 	found := min(float64(measured.Track.Emitted)/all, maxFound)
 	writes := -all / max(measured.Since, time.Millisecond).Seconds() * math.Log(1-found)
 	paced := measured.Paced + measured.Files.Paced
@@ -26,11 +26,11 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 	yielding := float64(paced) / float64(max(measured.Took-paced, time.Millisecond))  // pauses, relative to work
 
 	last := made[0]
-	rounds := []Round{last}
+	rounds := []RoundCost{last}
 	out := workerapi.Forecast{DirtyRate: now.DirtyRate, Rate: now.Rate, Took: last.Took, WireBytes: last.WireBytes}
-	s, do := State{}.Next(l, rounds, Predict(rounds, pages, c))
+	s, do := RoundsState{}.Next(l, rounds, predict(rounds, pages, c))
 	throttle := 0 // during the last round
-	for do == Again && last.N < maxForecast {
+	for do == again && last.N < maxForecast {
 		rest := s.Rest(l, last)
 		since := last.Took + rest
 		dirty := all * -math.Expm1(-writes*since.Seconds()*float64(100-s.Throttle)/100/all)
@@ -41,7 +41,7 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		stats := measured.Track
 		stats.Scanned, stats.Emitted, stats.Again = pages, uint64(dirty), 0
 		closing := s.Closes(l, rounds)
-		last = Round{Closing: closing, Since: since, Throttle: throttle, Files: files, Shape: measured.Shape, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
+		last = RoundCost{Closing: closing, Since: since, Throttle: throttle, Files: files, Shape: measured.Shape, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
 			N: last.N + 1, Track: stats, PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
 		}}
 		if !closing {
@@ -52,10 +52,10 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		rounds = append(rounds, last)
 		out.Took += rest + last.Took
 		out.WireBytes += last.WireBytes
-		s, do = s.Next(l, rounds, Predict(rounds, pages, c))
+		s, do = s.Next(l, rounds, predict(rounds, pages, c))
 	}
-	then := Predict(rounds, pages, c)
-	if do == GiveUp && last.N == 1 { // after one round all pages count as dirty
+	then := predict(rounds, pages, c)
+	if do == giveUp && last.N == 1 { // after one round all pages count as dirty
 		then = now
 	}
 	out.Rounds, out.Throttle, out.Blackout = last.N, s.Throttle, then.Blackout
@@ -64,7 +64,7 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 	switch {
 	case then.Blackout <= l.Downtime:
 		out.Ends = workerapi.EndsWithin
-	case do == GiveUp:
+	case do == giveUp:
 		out.Ends = workerapi.EndsGivingUp
 	default:
 		out.Ends = workerapi.EndsOver

@@ -33,15 +33,15 @@ func perGiB(d time.Duration) time.Duration { return d / (1 << 18) }
 // Costs by way, as measured with CRIU 4.2 (make bench, two cores that carry both hosts and the load). correction adapts
 // them to hosts that are slower or faster.
 var (
-	// Watched scans and lists every page, hashes shared memory, and reads only the changed pages.
-	Watched = Costs{
+	// watched scans and lists every page, hashes shared memory, and reads only the changed pages.
+	watched = Costs{
 		Way: wayWatched, fixed: 45 * time.Millisecond, page: perGiB(25 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond),
 		shared: perGiB(120 * time.Millisecond), hidden: 20 * time.Millisecond,
 	}
-	// Compared also reads all pages and compares their digests.
-	Compared = Costs{Way: wayCompared, fixed: Watched.fixed, page: Watched.page + perGiB(250*time.Millisecond), dirty: Watched.dirty}
-	// Imaged gets all pages from CRIU, compares them, and restores from images.
-	Imaged = Costs{Way: wayImaged, fixed: Watched.fixed, page: perGiB((400 + 230 + 450) * time.Millisecond), dirty: perGiB(1500 * time.Millisecond)}
+	// compared also reads all pages and compares their digests.
+	compared = Costs{Way: wayCompared, fixed: watched.fixed, page: watched.page + perGiB(250*time.Millisecond), dirty: watched.dirty}
+	// imaged gets all pages from CRIU, compares them, and restores from images.
+	imaged = Costs{Way: wayImaged, fixed: watched.fixed, page: perGiB((400 + 230 + 450) * time.Millisecond), dirty: perGiB(1500 * time.Millisecond)}
 )
 
 const (
@@ -50,7 +50,7 @@ const (
 	eachMapping = 70 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
 	eachProcess = 5 * time.Millisecond
-	// The same for the parts of a Shape.
+	// The same for the parts of a TreeShape.
 	eachThread      = 600 * time.Microsecond
 	eachSocket      = 200 * time.Microsecond
 	eachDescriptor  = 30 * time.Microsecond
@@ -81,8 +81,8 @@ const (
 	minSample = 1 << 20
 )
 
-// Shape counts what CRIU dumps and restores one by one, apart from processes and mappings.
-type Shape struct {
+// TreeShape counts what CRIU dumps and restores one by one, apart from processes and mappings.
+type TreeShape struct {
 	Threads     int // without the first of each process
 	Descriptors int // in all processes
 	Sockets     int // each once
@@ -93,7 +93,7 @@ type Shape struct {
 	PlainThreads, PlainForks int
 }
 
-func (s Shape) cost() time.Duration {
+func (s TreeShape) cost() time.Duration {
 	carried := min(s.Carried, s.Sockets) // they are counted at different times
 	return time.Duration(s.Threads-s.PlainThreads)*eachThread + time.Duration(s.PlainThreads)*eachPlainThread +
 		time.Duration(s.Descriptors-carried)*eachDescriptor + time.Duration(s.Sockets-carried)*eachSocket +
@@ -101,13 +101,13 @@ func (s Shape) cost() time.Duration {
 }
 
 // processesCost returns the time for that many processes and mappings. It takes the mappings to be spread evenly.
-func (s Shape) processesCost(processes, mappings uint64) time.Duration {
+func (s TreeShape) processesCost(processes, mappings uint64) time.Duration {
 	plain := min(1, float64(s.PlainForks)/float64(max(processes, 1)))
 	return time.Duration(float64(time.Duration(processes)*eachProcess+time.Duration(mappings)*eachMapping) * (1 - plain*(1-plainShare)))
 }
 
-// Files is a round's work on the tree's mirrored files.
-type Files struct {
+// FilesCost is a round's work on the tree's mirrored files.
+type FilesCost struct {
 	Listening time.Duration // setting up kernel page cache events; not repeated in the freeze
 	Sent      int64         // bytes
 	Took      time.Duration // scanning and sending
@@ -119,37 +119,37 @@ type Files struct {
 }
 
 // pageWire estimates the wire bytes of the round's pages. The compression ratio of its files is unknown.
-func (r Round) pageWire() float64 {
+func (r RoundCost) pageWire() float64 {
 	const least = 64 // bytes per page
 	return max(float64(r.WireBytes)-float64(r.Files.Sent), least*float64(r.PagesSent))
 }
 
 // filesWire estimates the wire bytes of the round's files.
-func (r Round) filesWire() float64 { return min(float64(r.Files.Sent), float64(r.WireBytes)) }
+func (r RoundCost) filesWire() float64 { return min(float64(r.Files.Sent), float64(r.WireBytes)) }
 
 // sending returns the time in which the round could use the link.
-func (r Round) sending() time.Duration {
+func (r RoundCost) sending() time.Duration {
 	return r.Took - r.Paced - r.Files.Paced - r.Files.Look - r.Files.Listening
 }
 
 // reading estimates the time that the round needed to read and hash memory.
-func (r Round) reading() time.Duration {
-	return max(r.Scanning, time.Duration(r.Track.Emitted+r.Track.Again)*Watched.dirty)
+func (r RoundCost) reading() time.Duration {
+	return max(r.Scanning, time.Duration(r.Track.Emitted+r.Track.Again)*watched.dirty)
 }
 
-// Round is a finished round and the conditions it was made under.
-type Round struct {
+// RoundCost is a finished round and the conditions it was made under.
+type RoundCost struct {
 	workerapi.Round
 	Since    time.Duration // between the starts of the previous round and this one
 	Throttle int           // in force during Since, in percent
 	Limit    int64         // of bandwidth, in bytes a second; 0 is none
-	Files    Files
-	Shape    Shape
+	Files    FilesCost
+	Shape    TreeShape
 	Load     float64       // other programs' threads for each CPU, when it began
 	Trip     time.Duration // the shortest round trip to the target so far
 	Scanning time.Duration // part of Took that the tracker spent finding and reading pages
 	Closing  bool          // it did not yield the CPU
-	Paced    time.Duration // part of Took spent yielding the CPU outside Files, which the freeze never does
+	Paced    time.Duration // part of Took spent yielding the CPU outside FilesCost, which the freeze never does
 }
 
 // Prediction estimates a cut-over that starts after the rounds so far.
@@ -179,10 +179,10 @@ func (p Prediction) Culprit(allowed time.Duration) string {
 	return p.File
 }
 
-// Predict estimates the blackout after these rounds, for a tree of the given number of pages. After one round the write
+// predict estimates the blackout after these rounds, for a tree of the given number of pages. After one round the write
 // rate is unknown, so all pages and files count as dirty. The last round's pages are read again in the freeze
 // (track.Exact), but cost little on the wire.
-func Predict(rounds []Round, pages uint64, c Costs) Prediction {
+func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	p := Prediction{Rate: defaultRate, pageWire: defaultPageWire}
 	sent, wire, measured := uint64(0), 0.0, false
 	for _, r := range rounds {
@@ -211,7 +211,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		p.DirtyRate = float64(last.Track.Emitted) / max(last.Since, time.Millisecond).Seconds()
 		unthrottled := p.DirtyRate * 100 / float64(100-last.Throttle) // from the end of the throttle to the freeze
 		ahead := granting
-		if c.Way != wayImaged && CatchesUp(rounds) {
+		if c.Way != wayImaged && catchesUp(rounds) {
 			ahead = seizing
 		}
 		dirty = min(dirty, p.DirtyRate*last.Took.Seconds()+unthrottled*ahead.Seconds())
@@ -252,7 +252,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 
 // crowded returns the slowdown caused by other programs. It uses the lower quartile of recent loads, because the tree's
 // clients and the copying inflate single readings.
-func crowded(rounds []Round) float64 {
+func crowded(rounds []RoundCost) float64 {
 	const last = 8
 	var loads []float64
 	for _, r := range rounds[max(0, len(rounds)-last):] {

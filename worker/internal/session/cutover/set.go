@@ -15,12 +15,12 @@ func (l Limits) InSet(floor time.Duration) Limits {
 	return l
 }
 
-// SetRest returns how long a ready member may rest while others of its set still copy, or 0 if it must keep its usual
+// setRest returns how long a ready member may rest while others of its set still copy, or 0 if it must keep its usual
 // pace. The rest doubles with each round that finds little, so one short round brings the member up to date.
-func SetRest(last Round) time.Duration {
+func setRest(last RoundCost) time.Duration {
 	const little = 4 << 20 // bytes
-	if last.N < 2 || last.Throttle > 0 || int64(last.Track.Emitted)*4096+last.Files.Sent > little || last.Took-last.Paced-last.Files.Paced > MinRest {
+	if last.N < 2 || last.Throttle > 0 || int64(last.Track.Emitted)*4096+last.Files.Sent > little || last.Took-last.Paced-last.Files.Paced > minRest {
 		return 0
 	}
-	return min(2*max(last.Since, MinRest), maxSetRest)
+	return min(2*max(last.Since, minRest), maxSetRest)
 }

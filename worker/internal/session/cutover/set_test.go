@@ -24,8 +24,8 @@ func TestABudgetThatCannotBeMetIsSeenEarly(t *testing.T) {
 		for _, threads := range []int{500, 2000} { // 350 ms and 1.25 s
 			made := rounds(pages, 10_000)
 			made[0].Shape.Threads, made[1].Shape.Threads = threads, threads
-			l := LimitsOf(workerapi.MoveOptions{Policy: c.policy, Downtime: 200 * time.Millisecond, DowntimeStrict: &c.strict})
-			if f := Forecast(l, made, pages, Watched); f.Ends != c.ends || f.Rounds > c.most || f.Throttle > 0 || f.Blackout > 2*time.Second {
+			l := limitsOf(workerapi.MoveOptions{Policy: c.policy, Downtime: 200 * time.Millisecond, DowntimeStrict: &c.strict})
+			if f := forecast(l, made, pages, watched); f.Ends != c.ends || f.Rounds > c.most || f.Throttle > 0 || f.Blackout > 2*time.Second {
 				t.Errorf("%s, strict %t, %d threads: %+v", c.policy, c.strict, threads, f)
 			}
 		}
@@ -36,14 +36,14 @@ func TestASlowSearchForFilesIsNoReasonToGiveUpEarly(t *testing.T) {
 	made := rounds(50_000, 10_000)
 	made[1].Files.Look, made[1].Took = time.Second, 2*time.Second
 	l := Limits{Rounds: 16, Downtime: 200 * time.Millisecond, Strict: true}
-	if _, do := (State{}).Next(l, made, Predict(made, 50_000, Watched)); do != Again {
+	if _, do := (RoundsState{}).Next(l, made, predict(made, 50_000, watched)); do != again {
 		t.Errorf("choice %d", do)
 	}
 }
 
 func TestAMemberIsNotThrottledForAPauseThatAnotherExceeds(t *testing.T) {
-	l := LimitsOf(workerapi.MoveOptions{Policy: migration.MustMove, Downtime: 200 * time.Millisecond})
-	if s, do, done, _ := travel(t, l.InSet(3*time.Second), 65_536, steady(32_000)); do != Freeze || s.Throttle > 0 || s.Waited > 0 {
+	l := limitsOf(workerapi.MoveOptions{Policy: migration.MustMove, Downtime: 200 * time.Millisecond})
+	if s, do, done, _ := travel(t, l.InSet(3*time.Second), 65_536, steady(32_000)); do != freeze || s.Throttle > 0 || s.Waited > 0 {
 		t.Errorf("choice %d after %d rounds: %+v", do, len(done), s)
 	}
 	if l.Strict = true; l.InSet(3*time.Second) != l {
@@ -52,10 +52,10 @@ func TestAMemberIsNotThrottledForAPauseThatAnotherExceeds(t *testing.T) {
 }
 
 func TestOnlyAQuietMemberRestsLongWhileOthersCopy(t *testing.T) {
-	if rest := SetRest(round(3, 20, time.Hour, 0, 1500)); rest != maxSetRest {
+	if rest := setRest(round(3, 20, time.Hour, 0, 1500)); rest != maxSetRest {
 		t.Errorf("a quiet one rests for %s", rest)
 	}
-	if rest := SetRest(round(3, 5000, MinRest, 0, 50_000)); rest != 0 {
+	if rest := setRest(round(3, 5000, minRest, 0, 50_000)); rest != 0 {
 		t.Errorf("a busy one rests for %s", rest)
 	}
 }

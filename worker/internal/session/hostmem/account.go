@@ -11,8 +11,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Config is what an Account needs to know of its host.
-type Config struct {
+// memoryConfig is what an memoryAccount needs to know of its host.
+type memoryConfig struct {
 	Host string // the host's name
 	// Free returns the memory that the host could still give to trees, in bytes. Reservations are not subtracted.
 	Free func() (int64, error)
@@ -35,25 +35,25 @@ type Stores struct {
 	SpillFree func() (int64, error)
 }
 
-// Account is a host's memory accounting. All its methods may be called from several goroutines at once.
-type Account struct {
-	cfg    Config
+// memoryAccount is a host's memory accounting. All its methods may be called from several goroutines at once.
+type memoryAccount struct {
+	cfg    memoryConfig
 	closed chan struct{}
 	work   sync.WaitGroup // frees pages, and watches the cache
 
 	mu       sync.Mutex // guards what follows
 	reserved map[migration.ID]reservation
 	granted  map[migration.ID]int64 // bytes granted to outgoing migrations
-	cache    map[string]*Entry      // by workload
+	cache    map[string]*cacheEntry // by workload
 	watched  bool                   // watch is running
 }
 
-// New makes an account without reservations, with an empty cache.
-func New(cfg Config) *Account {
+// newMemoryAccount makes an account without reservations, with an empty cache.
+func newMemoryAccount(cfg memoryConfig) *memoryAccount {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Account{cfg: cfg, closed: make(chan struct{}), reserved: map[migration.ID]reservation{}, granted: map[migration.ID]int64{}, cache: map[string]*Entry{}}
+	return &memoryAccount{cfg: cfg, closed: make(chan struct{}), reserved: map[migration.ID]reservation{}, granted: map[migration.ID]int64{}, cache: map[string]*cacheEntry{}}
 }
 
 // reservation is the memory and disk space reserved for a migration, in bytes.
@@ -75,7 +75,7 @@ func (r reservation) unused() int64 {
 }
 
 // Room returns the room available for incoming trees.
-func (a *Account) Room() (workload.Room, error) {
+func (a *memoryAccount) Room() (workload.Room, error) {
 	all, err := a.measure()
 	if err != nil {
 		return all, err
@@ -86,7 +86,7 @@ func (a *Account) Room() (workload.Room, error) {
 }
 
 // Reserved returns the bytes of memory reserved for migrations.
-func (a *Account) Reserved() int64 {
+func (a *memoryAccount) Reserved() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var sum int64
@@ -97,7 +97,7 @@ func (a *Account) Reserved() int64 {
 }
 
 // measure returns the host's room, counting the cache as free and not subtracting reservations.
-func (a *Account) measure() (all workload.Room, err error) {
+func (a *memoryAccount) measure() (all workload.Room, err error) {
 	free, err := a.cfg.Free()
 	if err != nil {
 		return all, errs.New(errs.Failed, "measure the free memory of %s: %w", a.cfg.Host, err)
@@ -114,7 +114,7 @@ func (a *Account) measure() (all workload.Room, err error) {
 }
 
 // withoutCacheLocked returns the room that there would be with an empty cache, given the host's free memory.
-func (a *Account) withoutCacheLocked(free int64) (all workload.Room) {
+func (a *memoryAccount) withoutCacheLocked(free int64) (all workload.Room) {
 	all.Memory = free
 	for _, e := range a.cache {
 		all.Memory += e.bytes
@@ -128,7 +128,7 @@ func (a *Account) withoutCacheLocked(free int64) (all workload.Room) {
 
 // availableLocked subtracts every reservation but except's from all. Free memory is reduced by their unused part, and
 // configured limits by their full size.
-func (a *Account) availableLocked(all workload.Room, except migration.ID) workload.Room {
+func (a *memoryAccount) availableLocked(all workload.Room, except migration.ID) workload.Room {
 	allowed := a.cfg.Limit
 	for id, r := range a.reserved {
 		if id != except {

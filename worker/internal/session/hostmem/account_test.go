@@ -14,7 +14,7 @@ func TestMemoryInUseIsNotSubtractedTwice(t *testing.T) {
 	const mib, machine, tree = 1 << 20, 1 << 30, 100 << 20
 	for _, limit := range []int64{0, 600 * mib} {
 		taken := int64(0)
-		a := New(Config{Free: func() (int64, error) { return machine - taken, nil }, Limit: limit, Stores: Stores{Memory: 400 * mib}})
+		a := newMemoryAccount(memoryConfig{Free: func() (int64, error) { return machine - taken, nil }, Limit: limit, Stores: Stores{Memory: 400 * mib}})
 		room := func() int64 {
 			t.Helper()
 			room, err := a.Room()

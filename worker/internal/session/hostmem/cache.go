@@ -21,9 +21,9 @@ const (
 	watchEvery = time.Second
 )
 
-// Entry holds one workload's cached pages.
-type Entry struct {
-	account  *Account
+// cacheEntry holds one workload's cached pages.
+type cacheEntry struct {
+	account  *memoryAccount
 	workload string
 	epoch    migration.Epoch
 	stop     context.CancelFunc // cancels filling the entry
@@ -35,11 +35,11 @@ type Entry struct {
 }
 
 // Cache replaces a workload's cached pages, if there is room. It takes ownership of pages.
-func (a *Account) Cache(name string, epoch migration.Epoch, pages *transfer.Kept) {
+func (a *memoryAccount) Cache(name string, epoch migration.Epoch, pages *transfer.Kept) {
 	if pages == nil {
 		return
 	}
-	e := &Entry{account: a, workload: name, epoch: epoch, bytes: int64(pages.Pages()) * image.PageSize, pages: pages, stop: func() {}}
+	e := &cacheEntry{account: a, workload: name, epoch: epoch, bytes: int64(pages.Pages()) * image.PageSize, pages: pages, stop: func() {}}
 	if err := a.mayCache(e, e.bytes, 0); err != nil { // already allocated
 		a.cfg.Log.Info("pages are not cached", "workload", name, "reason", err)
 		a.Discard(pages)
@@ -51,14 +51,14 @@ func (a *Account) Cache(name string, epoch migration.Epoch, pages *transfer.Kept
 
 // Begin puts an empty entry into the cache, which the caller fills: it calls Grow before it takes memory, and Finish at
 // the end. stop is called when the entry is dropped.
-func (a *Account) Begin(name string, epoch migration.Epoch, stop context.CancelFunc) *Entry {
-	e := &Entry{account: a, workload: name, epoch: epoch, stop: stop}
+func (a *memoryAccount) Begin(name string, epoch migration.Epoch, stop context.CancelFunc) *cacheEntry {
+	e := &cacheEntry{account: a, workload: name, epoch: epoch, stop: stop}
 	a.put(e)
 	return e
 }
 
 // Grow raises the entry's total size to bytes, if there is room.
-func (e *Entry) Grow(bytes int64) error {
+func (e *cacheEntry) Grow(bytes int64) error {
 	if err := e.account.mayCache(e, bytes, bytes-e.bytes); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (e *Entry) Grow(bytes int64) error {
 }
 
 // Finish completes the entry and takes ownership of pages. nil removes the entry.
-func (e *Entry) Finish(pages *transfer.Kept) {
+func (e *cacheEntry) Finish(pages *transfer.Kept) {
 	a := e.account
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,7 +84,7 @@ func (e *Entry) Finish(pages *transfer.Kept) {
 	}
 }
 
-func (a *Account) put(e *Entry) {
+func (a *memoryAccount) put(e *cacheEntry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	select {
@@ -105,7 +105,7 @@ func (a *Account) put(e *Entry) {
 }
 
 // mayCache checks that the entry may grow to bytes, of which more are still to be allocated.
-func (a *Account) mayCache(e *Entry, bytes, more int64) error {
+func (a *memoryAccount) mayCache(e *cacheEntry, bytes, more int64) error {
 	if a.cfg.Stores.Keep <= 0 {
 		return errs.New(errs.Refused, "the page cache of %s is off (keep_store)", a.cfg.Host)
 	}
@@ -132,7 +132,7 @@ func (a *Account) mayCache(e *Entry, bytes, more int64) error {
 }
 
 // Take removes the pages of a workload from the cache and returns them, nil if there are none.
-func (a *Account) Take(name string) *transfer.Kept {
+func (a *memoryAccount) Take(name string) *transfer.Kept {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	e := a.cache[name]
@@ -144,7 +144,7 @@ func (a *Account) Take(name string) *transfer.Kept {
 }
 
 // Forget drops the cached pages of workloads that were removed or now run here.
-func (a *Account) Forget(workloads ...string) {
+func (a *memoryAccount) Forget(workloads ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range workloads {
@@ -155,7 +155,7 @@ func (a *Account) Forget(workloads ...string) {
 }
 
 // Cached lists the complete entries of the cache, by workload.
-func (a *Account) Cached() []workerapi.Kept {
+func (a *memoryAccount) Cached() []workerapi.Kept {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var all []workerapi.Kept
@@ -169,7 +169,7 @@ func (a *Account) Cached() []workerapi.Kept {
 }
 
 // Close drops the cache and waits until its memory is freed. Later additions are dropped at once.
-func (a *Account) Close() {
+func (a *memoryAccount) Close() {
 	a.mu.Lock()
 	select {
 	case <-a.closed:
@@ -185,20 +185,20 @@ func (a *Account) Close() {
 }
 
 // dropLocked removes an entry from the cache.
-func (a *Account) dropLocked(e *Entry, why string) {
+func (a *memoryAccount) dropLocked(e *cacheEntry, why string) {
 	a.cfg.Log.Info("pages are removed from the cache", "workload", e.workload, "bytes", e.bytes, "reason", why)
 	delete(a.cache, e.workload)
 	a.release(e)
 }
 
 // release cancels the filling of a removed entry and frees its pages.
-func (a *Account) release(e *Entry) {
+func (a *memoryAccount) release(e *cacheEntry) {
 	e.stop()
 	a.Discard(e.pages)
 }
 
 // Discard frees pages in the background, because that is slow. pages may be nil.
-func (a *Account) Discard(pages *transfer.Kept) {
+func (a *memoryAccount) Discard(pages *transfer.Kept) {
 	if pages == nil {
 		return
 	}
@@ -211,10 +211,10 @@ func (a *Account) Discard(pages *transfer.Kept) {
 
 // makeRoomLocked evicts the oldest entries until the cache fits beside the reservations. all is the result of measure.
 // The incoming workload's entry stays, because it becomes part of its store.
-func (a *Account) makeRoomLocked(all workload.Room, coming string) {
+func (a *memoryAccount) makeRoomLocked(all workload.Room, coming string) {
 	left := a.availableLocked(all, "")
 	for {
-		var oldest *Entry
+		var oldest *cacheEntry
 		total := int64(0)
 		for _, e := range a.cache {
 			if e.workload == coming {
@@ -232,7 +232,7 @@ func (a *Account) makeRoomLocked(all workload.Room, coming string) {
 }
 
 // watch drops old entries, and those whose memory the host needs, until the cache is empty.
-func (a *Account) watch() {
+func (a *memoryAccount) watch() {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
@@ -248,7 +248,7 @@ func (a *Account) watch() {
 }
 
 // tidy evicts expired and excess entries, and reports whether the cache is now empty.
-func (a *Account) tidy() (empty bool) {
+func (a *memoryAccount) tidy() (empty bool) {
 	free, err := a.cfg.Free()
 	a.mu.Lock()
 	defer a.mu.Unlock()

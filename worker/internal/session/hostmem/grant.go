@@ -4,7 +4,7 @@ import "drover/internal/model/migration"
 
 // Lend grants working memory to an outgoing migration: up to most bytes of unreserved memory, but no fewer than
 // min(least, most). Call Repay once it is allocated and so no longer counts as free.
-func (a *Account) Lend(id migration.ID, least, most int64) int64 {
+func (a *memoryAccount) Lend(id migration.ID, least, most int64) int64 {
 	free, err := a.cfg.Free()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -19,14 +19,14 @@ func (a *Account) Lend(id migration.ID, least, most int64) int64 {
 }
 
 // Repay ends a migration's grant from Lend.
-func (a *Account) Repay(id migration.ID) {
+func (a *memoryAccount) Repay(id migration.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.granted, id)
 }
 
 // unpromisedLocked returns the part of free that is neither reserved nor granted.
-func (a *Account) unpromisedLocked(free int64) int64 {
+func (a *memoryAccount) unpromisedLocked(free int64) int64 {
 	for _, r := range a.reserved {
 		free -= r.unused()
 	}

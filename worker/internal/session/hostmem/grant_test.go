@@ -11,7 +11,7 @@ import (
 func TestWhatIsLentIsPromisedToNobodyElse(t *testing.T) {
 	const mib = 1 << 20
 	free, broken := int64(reserve+300*mib), error(nil)
-	a := New(Config{Free: func() (int64, error) { return free, broken }})
+	a := newMemoryAccount(memoryConfig{Free: func() (int64, error) { return free, broken }})
 	room := func() int64 {
 		t.Helper()
 		room, err := a.Room()

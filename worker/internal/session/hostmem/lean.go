@@ -8,7 +8,7 @@ import (
 
 // ReserveLean reserves only workload.LeanNeed, and reports whether that fits. The tree must then be filled in while it
 // runs, so that its store shrinks as the tree grows.
-func (a *Account) ReserveLean(id migration.ID, name string, m workload.Memory) bool {
+func (a *memoryAccount) ReserveLean(id migration.ID, name string, m workload.Memory) bool {
 	all, err := a.measure()
 	if err != nil || a.cfg.Limit > 0 { // the filler watches the kernel's free memory, not Limit
 		return false
@@ -25,7 +25,7 @@ func (a *Account) ReserveLean(id migration.ID, name string, m workload.Memory) b
 }
 
 // Widen adds bytes to a lean reservation.
-func (a *Account) Widen(id migration.ID, bytes int64) error {
+func (a *memoryAccount) Widen(id migration.ID, bytes int64) error {
 	all, err := a.measure()
 	if err != nil {
 		return err

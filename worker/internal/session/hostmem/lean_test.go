@@ -10,12 +10,12 @@ import (
 func TestALeanReservationGrowsOnlyIntoWhatIsFree(t *testing.T) {
 	tree := workload.Memory{Distinct: 1 << 30}
 	free := func() (int64, error) { return workload.LeanNeed(tree) + 100, nil }
-	for _, cfg := range []Config{{Free: free, Limit: 1 << 40}, {Free: free, Stores: Stores{Memory: 1 << 20}}} {
-		if New(cfg).ReserveLean("m", "", tree) {
+	for _, cfg := range []memoryConfig{{Free: free, Limit: 1 << 40}, {Free: free, Stores: Stores{Memory: 1 << 20}}} {
+		if newMemoryAccount(cfg).ReserveLean("m", "", tree) {
 			t.Errorf("it passes over the limits of %+v", cfg)
 		}
 	}
-	a := New(Config{Free: free})
+	a := newMemoryAccount(memoryConfig{Free: free})
 	if a.Reserve("m", "", tree) == nil || !a.ReserveLean("m", "", tree) || a.ReserveLean("other", "", tree) {
 		t.Fatal("there is room for one lean reservation, and for nothing else")
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Reserve reserves what a tree with memory m and its store need, or refuses if they do not fit.
-func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error {
+func (a *memoryAccount) Reserve(id migration.ID, name string, m workload.Memory) error {
 	all, err := a.measure()
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error
 }
 
 // StoreRoom returns the limits of a migration's store, and the function that raises them.
-func (a *Account) StoreRoom(id migration.ID) transfer.Room {
+func (a *memoryAccount) StoreRoom(id migration.ID) transfer.Room {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return transfer.Room{
@@ -55,7 +55,7 @@ func (a *Account) StoreRoom(id migration.ID) transfer.Room {
 
 // grow raises the reservation for a migration's store to the given total. A store holds the tree's measured size plus
 // what the tree has changed since.
-func (a *Account) grow(id migration.ID, store int64) error {
+func (a *memoryAccount) grow(id migration.ID, store int64) error {
 	all, err := a.measure()
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (a *Account) grow(id migration.ID, store int64) error {
 }
 
 // Release ends a migration's reservation, if it has one.
-func (a *Account) Release(id migration.ID) {
+func (a *memoryAccount) Release(id migration.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r := a.reserved[id]; r.pages != nil {
@@ -89,7 +89,7 @@ func (a *Account) Release(id migration.ID) {
 
 // Observe lets the account measure the used part of a reservation, so that it is not subtracted twice. store is the
 // store's file, which the caller still owns. inPlace returns the bytes that the tree itself uses.
-func (a *Account) Observe(id migration.ID, store *os.File, inPlace func() int64) error {
+func (a *memoryAccount) Observe(id migration.ID, store *os.File, inPlace func() int64) error {
 	pages, err := osfile.Duplicate(store)
 	if err != nil {
 		return errs.New(errs.Failed, "look at the store: %w", err)

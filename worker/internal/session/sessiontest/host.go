@@ -39,7 +39,7 @@ type place struct {
 	mu        sync.Mutex
 	tree      *Copy
 	held      *hold
-	filler    *filler
+	filler    *modelFiller
 	migration migration.ID
 	role      migration.Role
 	epoch     migration.Epoch

@@ -79,7 +79,7 @@ func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(),
 	if err := s.step("fill"); err != nil {
 		return nil, err
 	}
-	f := &filler{memory: memory}
+	f := &modelFiller{memory: memory}
 	for _, file := range []**os.File{&f.memory.Pages, &f.memory.Index, &f.memory.Spilled, &f.memory.Seals} { // duplicate them, as for a child process
 		if *file == nil {
 			continue
@@ -96,8 +96,8 @@ func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(),
 	return f.letGo, nil
 }
 
-// filler models the filler. It finishes when the step "filled" does, and stalls while "beat" fails.
-type filler struct {
+// modelFiller models the filler. It finishes when the step "filled" does, and stalls while "beat" fails.
+type modelFiller struct {
 	memory lazy.Files
 
 	mu    sync.Mutex
@@ -107,7 +107,7 @@ type filler struct {
 }
 
 // letGo ends a filler whose restore has not begun.
-func (f *filler) letGo() {
+func (f *modelFiller) letGo() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.begun {
@@ -115,7 +115,7 @@ func (f *filler) letGo() {
 	}
 }
 
-func (f *filler) end() {
+func (f *modelFiller) end() {
 	for _, file := range []*os.File{f.memory.Pages, f.memory.Index, f.memory.Spilled, f.memory.Seals} {
 		file.Close() // harmless on nil
 	}
@@ -138,7 +138,7 @@ func (s reservation) Filling() (tree.Filling, error) {
 }
 
 // serve fills a tree that has been restored, of which it has every page.
-func (f *filler) serve(p *place, c *Copy) error {
+func (f *modelFiller) serve(p *place, c *Copy) error {
 	f.mu.Lock()
 	f.begun = true
 	f.mu.Unlock()
@@ -177,7 +177,7 @@ func (f *filler) serve(p *place, c *Copy) error {
 	return nil
 }
 
-func (f *filler) say(state tree.Filling, err error) {
+func (f *modelFiller) say(state tree.Filling, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state, f.err = state, err

@@ -21,15 +21,15 @@ import (
 	"drover/transfer"
 )
 
-// MaxPieces is the number of pieces that get a file. The engine receives all files when it starts, before the number of
+// MaxSharedPieces is the number of pieces that get a file. The engine receives all files when it starts, before the number of
 // pieces is known. They must fit into one keeper message (16 descriptors) along with other descriptors.
-const MaxPieces = 12
+const MaxSharedPieces = 12
 
 // zeroName is the name that anonymous shared memory has in the images, and in /proc/PID/maps after a restore.
 const zeroName = "/dev/zero"
 
-// Memory is the shared memory of one incoming tree. Its methods are used by one goroutine at a time.
-type Memory struct {
+// SharedMemory is the shared memory of one incoming tree. Its methods are used by one goroutine at a time.
+type SharedMemory struct {
 	// OwnIPC says that the tree has an IPC namespace of its own. Set it before Begin.
 	OwnIPC bool
 
@@ -52,26 +52,26 @@ type likeness struct {
 	segment image.Segment
 }
 
-// Piece is a piece of shared memory that a tree has before it moves.
-type Piece struct {
+// SharedPiece is a piece of shared memory that a tree has before it moves.
+type SharedPiece struct {
 	ID   uint64 `json:"id"`             // of its Space
 	Name string `json:"name"`           // its memfd name
 	Size int64  `json:"size,omitempty"` // in bytes
 }
 
-// New returns the Memory of a tree. Up to ahead bytes may be placed before the tree is frozen.
-func New(ahead int64) *Memory {
-	return &Memory{
-		prefix: "drover-" + rand.Text() + "-", room: int(ahead/chunkSize) + MaxPieces,
+// NewSharedMemory returns the SharedMemory of a tree. Up to ahead bytes may be placed before the tree is frozen.
+func NewSharedMemory(ahead int64) *SharedMemory {
+	return &SharedMemory{
+		prefix: "drover-" + rand.Text() + "-", room: int(ahead/chunkSize) + MaxSharedPieces,
 		pieces: map[uint64]*piece{}, given: map[uint64]string{},
 	}
 }
 
-// Begin creates MaxPieces empty files. A memfd cannot be renamed, so the first ones are named after pieces and the rest
+// Begin creates MaxSharedPieces empty files. A memfd cannot be renamed, so the first ones are named after pieces and the rest
 // for anonymous memory. With OwnIPC, a segment's file is the segment itself.
 // Call it once, before any method other than Bytes and Close.
-func (m *Memory) Begin(pieces []Piece) error {
-	pieces, most := distinct(pieces), MaxPieces
+func (m *SharedMemory) Begin(pieces []SharedPiece) error {
+	pieces, most := distinct(pieces), MaxSharedPieces
 	var segments map[uint64]*os.File
 	if m.OwnIPC {
 		if m.ipc, segments = makeSegments(pieces[:min(len(pieces), most-1)]); m.ipc != nil {
@@ -80,7 +80,7 @@ func (m *Memory) Begin(pieces []Piece) error {
 	}
 	defer func() { osfile.CloseAll(slices.Collect(maps.Values(segments))) }()
 	for i := range most {
-		p, file := Piece{Name: zeroName}, (*os.File)(nil)
+		p, file := SharedPiece{Name: zeroName}, (*os.File)(nil)
 		if i < len(pieces) {
 			p = pieces[i]
 		}
@@ -106,17 +106,17 @@ func (m *Memory) Begin(pieces []Piece) error {
 }
 
 // distinct leaves out pieces whose ID an earlier one has. A segment's id may be another piece's inode.
-func distinct(pieces []Piece) (all []Piece) {
+func distinct(pieces []SharedPiece) (all []SharedPiece) {
 	for _, p := range pieces {
-		if !slices.ContainsFunc(all, func(q Piece) bool { return q.ID == p.ID }) {
+		if !slices.ContainsFunc(all, func(q SharedPiece) bool { return q.ID == p.ID }) {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-// Inherit returns the files, keyed for engine.RestoreRequest.Inherit. The Memory still owns them.
-func (m *Memory) Inherit() map[string]*os.File {
+// Inherit returns the files, keyed for engine.RestoreRequest.Inherit. The SharedMemory still owns them.
+func (m *SharedMemory) Inherit() map[string]*os.File {
 	all := map[string]*os.File{}
 	for i, f := range m.files {
 		all[image.MemfdKey(m.name(i))] = f
@@ -127,21 +127,21 @@ func (m *Memory) Inherit() map[string]*os.File {
 	return all
 }
 
-func (m *Memory) name(file int) string { return fmt.Sprintf("%s%d", m.prefix, file) }
+func (m *SharedMemory) name(file int) string { return fmt.Sprintf("%s%d", m.prefix, file) }
 
 // Bytes returns how much memory the files take. It may be called by any goroutine at any time.
-func (m *Memory) Bytes() int64 {
+func (m *SharedMemory) Bytes() int64 {
 	sum := m.left.Load()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range m.files {
-		sum += allocated(f)
+		sum += allocatedShared(f)
 	}
 	return sum
 }
 
-// allocated returns how much memory a file takes: none once it is closed.
-func allocated(f *os.File) int64 {
+// allocatedShared returns how much memory a file takes: none once it is closed.
+func allocatedShared(f *os.File) int64 {
 	st, err := f.Stat()
 	if err != nil {
 		return 0
@@ -150,9 +150,9 @@ func allocated(f *os.File) int64 {
 }
 
 // Close closes the files. What a tree has mapped stays.
-func (m *Memory) Close() {
+func (m *SharedMemory) Close() {
 	for id := range m.given {
-		m.left.Add(max(allocated(m.pieces[id].file), m.pieces[id].moved))
+		m.left.Add(max(allocatedShared(m.pieces[id].file), m.pieces[id].moved))
 	}
 	osfile.CloseAll(m.files)
 	if m.ipc != nil {
@@ -162,7 +162,7 @@ func (m *Memory) Close() {
 
 // Place writes a piece's current pages ahead of the freeze, so that only changed ones remain to be written then. It
 // skips pages for which there is no room.
-func (m *Memory) Place(id, addr uint64, content []transfer.Content) error {
+func (m *SharedMemory) Place(id, addr uint64, content []transfer.Content) error {
 	p := m.piece(id)
 	if p == nil {
 		return nil
@@ -171,7 +171,7 @@ func (m *Memory) Place(id, addr uint64, content []transfer.Content) error {
 }
 
 // piece returns the piece with that id, creating it if a file is left. Otherwise it returns nil.
-func (m *Memory) piece(id uint64) *piece {
+func (m *SharedMemory) piece(id uint64) *piece {
 	p := m.pieces[id]
 	if p == nil && len(m.pieces) < len(m.files) {
 		p = &piece{id: id, number: len(m.pieces), file: m.files[len(m.pieces)], chunks: map[uint64]*chunk{}}
@@ -182,7 +182,7 @@ func (m *Memory) piece(id uint64) *piece {
 
 // Open returns a writer that completes a piece as described by the images in dir. It returns nil if the engine cannot
 // take the piece from a file or the images have not arrived; the pages must then go into the images.
-func (m *Memory) Open(dir string, id uint64) (transfer.PageWriter, error) {
+func (m *SharedMemory) Open(dir string, id uint64) (transfer.PageWriter, error) {
 	if m.like == nil {
 		if err := m.read(dir); err != nil {
 			return nil, errs.New(errs.Failed, "read which memory is shared: %w", err)
@@ -207,7 +207,7 @@ func (m *Memory) Open(dir string, id uint64) (transfer.PageWriter, error) {
 	return &writer{piece: p, size: uint64(size)}, nil
 }
 
-func (m *Memory) read(dir string) error {
+func (m *SharedMemory) read(dir string) error {
 	// With a user namespace, the images' owner ids are not the host's.
 	if own, err := filepath.Glob(filepath.Join(dir, "userns-*.img")); err != nil || len(own) > 0 {
 		return err
@@ -236,7 +236,7 @@ func (m *Memory) read(dir string) error {
 
 // become gives a piece's file the attributes from the images, and reports whether it now equals what the engine would
 // create. The engine gets a single open file description, so the tree may have at most one, with the same flags.
-func (m *Memory) become(p *piece, like image.Memfd) (bool, error) {
+func (m *SharedMemory) become(p *piece, like image.Memfd) (bool, error) {
 	const seals = unix.F_SEAL_SEAL | unix.F_SEAL_SHRINK | unix.F_SEAL_GROW // other seals prevent mapping
 	fd := int(p.file.Fd())
 	if like.Name != p.file.Name() || like.Seals&^seals != 0 || like.Huge || len(like.Open) > 1 {
@@ -268,7 +268,7 @@ func (m *Memory) become(p *piece, like image.Memfd) (bool, error) {
 
 // Finish rewrites the images in dir to refer to the completed pieces' files, and frees the other pieces. The engine
 // moves System V pages out of a file that is not their segment.
-func (m *Memory) Finish(dir string) error {
+func (m *SharedMemory) Finish(dir string) error {
 	for id, p := range m.pieces {
 		if m.given[id] == "" { // the tree no longer has it
 			if err := p.clear(); err != nil {
@@ -283,7 +283,7 @@ func (m *Memory) Finish(dir string) error {
 			continue
 		}
 		segments[id] = name
-		m.pieces[id].moved = allocated(m.pieces[id].file)
+		m.pieces[id].moved = allocatedShared(m.pieces[id].file)
 	}
 	var err error
 	if len(files) > 0 {

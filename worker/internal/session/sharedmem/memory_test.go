@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	page = image.PageSize
-	size = 1001 * page
-	id   = 77
+	page     = image.PageSize
+	size     = 1001 * page
+	sharedId = 77
 )
 
 // target takes one piece of shared memory.
 type target struct {
 	transfertest.Memory
-	memory *sharedmem.Memory
+	memory *sharedmem.SharedMemory
 	dir    string
 }
 
@@ -67,7 +67,7 @@ func memfdImages(name string, size, seals int, open ...[]byte) map[string][]byte
 	return map[string][]byte{
 		"files.img": imageOf(0x56303138, open...),
 		"memfd.img": imageOf(0x48453499, message(map[protowire.Number]any{
-			1: []byte(name), 2: 1001, 3: 1002, 4: size, 5: id, 6: seals, 7: 1, 8: 0, 9: unix.S_IFREG | 0o640,
+			1: []byte(name), 2: 1001, 3: 1002, 4: size, 5: sharedId, 6: seals, 7: 1, 8: 0, 9: unix.S_IFREG | 0o640,
 		})),
 	}
 }
@@ -91,7 +91,7 @@ func mappedReadOnly(images map[string][]byte) map[string][]byte {
 
 // segmentImages are a dump's images of one segment of System V memory: fields of ipc_shm_entry.
 func segmentImages(size int) map[string][]byte {
-	b := message(map[protowire.Number]any{1: message(map[protowire.Number]any{7: id}), 2: size, 3: 1})
+	b := message(map[protowire.Number]any{1: message(map[protowire.Number]any{7: sharedId}), 2: size, 3: 1})
 	return map[string][]byte{"ipcns-shm-9.img": imageOf(0x46283044, b)}
 }
 
@@ -106,13 +106,13 @@ func imageOf(magic uint32, records ...[]byte) []byte {
 func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 	const readWrite, readOnly = unix.O_RDWR | largeFile, unix.O_RDONLY | largeFile
 	mapping := description(5, 0, 0)
-	heap := []sharedmem.Piece{{ID: id + 1, Name: "other"}, {ID: id, Name: "heap"}}
-	segment := func(size int64) []sharedmem.Piece {
-		return []sharedmem.Piece{{ID: id, Name: "/SYSVffffffb3", Size: size}}
+	heap := []sharedmem.SharedPiece{{ID: sharedId + 1, Name: "other"}, {ID: sharedId, Name: "heap"}}
+	segment := func(size int64) []sharedmem.SharedPiece {
+		return []sharedmem.SharedPiece{{ID: sharedId, Name: "/SYSVffffffb3", Size: size}}
 	}
 	for _, c := range []struct {
 		what   string
-		known  []sharedmem.Piece // before it comes
+		known  []sharedmem.SharedPiece // before it comes
 		images map[string][]byte
 		ahead  int64
 		file   bool // it is taken from a file
@@ -134,12 +134,12 @@ func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 		{"no images yet", nil, nil, size, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			memory := sharedmem.New(c.ahead)
+			memory := sharedmem.NewSharedMemory(c.ahead)
 			defer memory.Close()
 			memory.OwnIPC = true
 			must(t, memory.Begin(c.known))
 			given, announced := memory.Inherit(), len(c.known) > 0 && c.known[0].Size > 0
-			if len(given) != sharedmem.MaxPieces || (given[engine.IPC] != nil) != announced {
+			if len(given) != sharedmem.MaxSharedPieces || (given[engine.IPC] != nil) != announced {
 				t.Errorf("the engine gets %v", given)
 			}
 			to := &target{memory: memory, dir: t.TempDir()}
@@ -153,7 +153,7 @@ func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 			must(t, err)
 			defer s.Close()
 
-			space, want := transfer.Space{Kind: uint8(image.Shmem), ID: id}, make([]byte, size)
+			space, want := transfer.Space{Kind: uint8(image.Shmem), ID: sharedId}, make([]byte, size)
 			random := rand.New(rand.NewPCG(1, 2))
 			fill := func(from, to int) []byte {
 				for i := from * page; i < to*page; i++ {
@@ -208,9 +208,9 @@ func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 				if must(t, err); len(all) != 1 {
 					t.Fatalf("the images name %+v", all)
 				}
-				was, names = all[0], map[uint64]string{id: all[0].Name}
+				was, names = all[0], map[uint64]string{sharedId: all[0].Name}
 			}
-			file := memory.Inherit()[image.MemfdKey(names[id])]
+			file := memory.Inherit()[image.MemfdKey(names[sharedId])]
 			if file == nil {
 				t.Fatalf("the images name no file: %v", names)
 			}

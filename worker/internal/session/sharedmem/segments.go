@@ -18,7 +18,7 @@ import (
 )
 
 // segment describes a piece that is System V memory in whole pages. The kernel names it after its key.
-func (p Piece) segment() (s sysv.Segment, is bool) {
+func (p SharedPiece) segment() (s sysv.Segment, is bool) {
 	text, named := strings.CutPrefix(p.Name, "/SYSV")
 	key, err := strconv.ParseUint(text, 16, 32)
 	is = named && err == nil && p.Size > 0 && p.Size%image.PageSize == 0
@@ -27,8 +27,8 @@ func (p Piece) segment() (s sysv.Segment, is bool) {
 
 // makeSegments makes those of the pieces that are segments in a new IPC namespace, and returns that and their files by ID.
 // It returns neither if there are none or one cannot be made. The engine then copies them from memfds.
-func makeSegments(pieces []Piece) (ns *os.File, files map[uint64]*os.File) {
-	pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { _, is := p.segment(); return !is })
+func makeSegments(pieces []SharedPiece) (ns *os.File, files map[uint64]*os.File) {
+	pieces = slices.DeleteFunc(slices.Clone(pieces), func(p SharedPiece) bool { _, is := p.segment(); return !is })
 	if len(pieces) == 0 {
 		return nil, nil
 	}
@@ -48,7 +48,7 @@ func makeSegments(pieces []Piece) (ns *os.File, files map[uint64]*os.File) {
 }
 
 // makeSegment makes a segment in the calling thread's namespace, and opens its memory.
-func makeSegment(p Piece) (*os.File, error) {
+func makeSegment(p SharedPiece) (*os.File, error) {
 	s, _ := p.segment()
 	memory, err := sysv.Make(s)
 	if err != nil {

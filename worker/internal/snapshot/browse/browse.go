@@ -1,4 +1,4 @@
-// Package browse lists and copies the files of a restore point, by the paths that the workload saw. Start with Files.
+// Package browse lists and copies the files of a restore point, by the paths that the workload saw. Start with browseFiles.
 package browse
 
 import (
@@ -17,11 +17,11 @@ import (
 	"drover/worker/internal/snapshot/repository"
 )
 
-// First is Files with the first of several sets of places that has the path.
-func First(ctx context.Context, point repository.Source, views []map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
+// BrowseFirst is browseFiles with the first of several sets of places that has the path.
+func BrowseFirst(ctx context.Context, point repository.Source, views []map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
 	all := map[string]string{}
 	for _, places := range views {
-		if err := Files(ctx, point, places, q, send); !errors.Is(err, errNoPath) {
+		if err := browseFiles(ctx, point, places, q, send); !errors.Is(err, errNoPath) {
 			return err
 		}
 		maps.Copy(all, places)
@@ -36,8 +36,8 @@ func noPath(asked string, places map[string]string) error {
 		WithNext("it has the files in %s, and no symbolic link is followed", errs.List(slices.Sorted(maps.Keys(places))))
 }
 
-// Files answers a query from a point. places has the path in the point of each directory of the workload.
-func Files(ctx context.Context, point repository.Source, places map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
+// browseFiles answers a query from a point. places has the path in the point of each directory of the workload.
+func browseFiles(ctx context.Context, point repository.Source, places map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
 	var out interface {
 		repository.Sink
 		finish() error

@@ -26,7 +26,7 @@ func TestFilesAppearWhereTheWorkloadSawThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := func(q workerapi.FilesQuery) (paths []string, tar []byte, err error) {
-		err = Files(t.Context(), repository.Dir{Path: dir}, map[string]string{"/srv/data": "a", "/srv/data/in": "b"}, q, func(p workerapi.FilesPiece) error {
+		err = browseFiles(t.Context(), repository.Dir{Path: dir}, map[string]string{"/srv/data": "a", "/srv/data/in": "b"}, q, func(p workerapi.FilesPiece) error {
 			for _, f := range p.Files {
 				paths = append(paths, f.Path)
 			}

@@ -58,7 +58,7 @@ func readAccess(file, bucket string) (access, error) {
 	if err != nil {
 		return access{}, err
 	}
-	if owned.Check(file, info) != nil || info.Mode().Perm()&0o077 != 0 || !info.Mode().IsRegular() {
+	if owned.CheckOwned(file, info) != nil || info.Mode().Perm()&0o077 != 0 || !info.Mode().IsRegular() {
 		return access{}, errs.New(errs.Refused, "%s holds keys, and is not a file that only root can read", file).WithNext("chown root %s; chmod 600 %[1]s", file)
 	}
 	content, err := io.ReadAll(io.LimitReader(f, mostAccess+1))

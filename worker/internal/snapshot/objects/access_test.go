@@ -54,21 +54,21 @@ func TestWhatIsEasyToOverlookInTheCredentialsIsNamed(t *testing.T) {
 func TestATargetIsABucketOrADirectoryThatExists(t *testing.T) {
 	dir := t.TempDir()
 	for _, target := range []string{"", "/", "backups", "s3://", "s3://a:hush@backups/x", "s3://Backups", "s3://backups/../x", "s3://backups//x", "https://host/backups", dir + "/missing"} {
-		if _, err := Open(target, "db", filepath.Join(dir, "none")); err == nil || strings.Contains(err.Error(), "hush") {
+		if _, err := OpenStore(target, "db", filepath.Join(dir, "none")); err == nil || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%q: %v", target, err)
 		}
 	}
-	if _, err := Open(dir+"/", "db", ""); err != nil {
+	if _, err := OpenStore(dir+"/", "db", ""); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestATargetMayBeASymbolicLink(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
-	if err := errors.Join(os.Symlink(t.TempDir(), link), Dir{link, "db"}.Put(t.Context(), "a", nil)); err != nil {
+	if err := errors.Join(os.Symlink(t.TempDir(), link), ObjectDir{link, "db"}.Put(t.Context(), "a", nil)); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := (Dir{Top: link}).List(t.Context(), ""); len(all) != 1 || all[0].Name != "db/a" {
+	if all, err := (ObjectDir{Top: link}).List(t.Context(), ""); len(all) != 1 || all[0].Name != "db/a" {
 		t.Errorf("it lists %v: %v", all, err)
 	}
 }

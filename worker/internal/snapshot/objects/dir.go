@@ -19,25 +19,25 @@ import (
 // draftsStay is how long an unfinished file may belong to a writer that is still at work.
 const draftsStay = 24 * time.Hour
 
-// Dir is a Store in the directory Below of Top. It creates Below, but never Top, which may be a disk that is missing.
-type Dir struct{ Top, Below string }
+// ObjectDir is a ObjectStore in the directory Below of Top. It creates Below, but never Top, which may be a disk that is missing.
+type ObjectDir struct{ Top, Below string }
 
-func openDir(top, below string) (Store, error) {
-	d := Dir{top, below}
+func openDir(top, below string) (ObjectStore, error) {
+	d := ObjectDir{top, below}
 	return d, d.there()
 }
 
-func (d Dir) there() error {
+func (d ObjectDir) there() error {
 	if info, err := os.Stat(d.Top); err != nil || !info.IsDir() {
 		return errs.New(errs.Unavailable, "there is no directory %s", d.Top).WithNext("create or mount it on the hosts that store restore points")
 	}
 	return nil
 }
 
-func (d Dir) String() string { return filepath.Join(d.Top, d.Below) }
+func (d ObjectDir) String() string { return filepath.Join(d.Top, d.Below) }
 
-// Put implements Store.
-func (d Dir) Put(ctx context.Context, name string, data []byte) error {
+// Put implements ObjectStore.
+func (d ObjectDir) Put(ctx context.Context, name string, data []byte) error {
 	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (d Dir) Put(ctx context.Context, name string, data []byte) error {
 }
 
 // mkdir creates a directory below Top, durably.
-func (d Dir) mkdir(path string) error {
+func (d ObjectDir) mkdir(path string) error {
 	if path == filepath.Clean(d.Top) {
 		return d.there()
 	}
@@ -65,8 +65,8 @@ func (d Dir) mkdir(path string) error {
 	return durable.Sync(filepath.Dir(path))
 }
 
-// Get implements Store.
-func (d Dir) Get(ctx context.Context, name string, at, size int64) ([]byte, error) {
+// Get implements ObjectStore.
+func (d ObjectDir) Get(ctx context.Context, name string, at, size int64) ([]byte, error) {
 	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
 		return nil, err
 	}
@@ -83,8 +83,8 @@ func (d Dir) Get(ctx context.Context, name string, at, size int64) ([]byte, erro
 	return data[:n], errs.Except(err, io.EOF)
 }
 
-// List implements Store. It removes the drafts that a crash has left.
-func (d Dir) List(ctx context.Context, dir string) (all []Object, err error) {
+// List implements ObjectStore. It removes the drafts that a crash has left.
+func (d ObjectDir) List(ctx context.Context, dir string) (all []Object, err error) {
 	if err := d.there(); err != nil {
 		return nil, err
 	}
@@ -107,8 +107,8 @@ func (d Dir) List(ctx context.Context, dir string) (all []Object, err error) {
 	return all, err
 }
 
-// Delete implements Store.
-func (d Dir) Delete(ctx context.Context, name string) error {
+// Delete implements ObjectStore.
+func (d ObjectDir) Delete(ctx context.Context, name string) error {
 	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
 		return err
 	}

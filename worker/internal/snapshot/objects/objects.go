@@ -1,4 +1,4 @@
-// Package objects stores named, immutable byte strings in a directory or in an S3 bucket. Start with Store and Open.
+// Package objects stores named, immutable byte strings in a directory or in an S3 bucket. Start with ObjectStore and OpenStore.
 package objects
 
 import (
@@ -11,9 +11,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Store holds objects. Names are relative paths with slashes. All methods may be called from several goroutines, and
+// ObjectStore holds objects. Names are relative paths with slashes. All methods may be called from several goroutines, and
 // each sees what earlier calls have done.
-type Store interface {
+type ObjectStore interface {
 	// Put creates or replaces an object, whole or not at all. It is durable when Put returns.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns size bytes from an offset, and fewer only where the object ends. It fails with fs.ErrNotExist if there
@@ -36,9 +36,9 @@ type Object struct {
 	Archived bool
 }
 
-// Open returns the store for what lies below dir at an off-site target. credentials is the file that describes this
+// OpenStore returns the store for what lies below dir at an off-site target. credentials is the file that describes this
 // host's buckets. A target that is a directory must exist.
-func Open(target, dir, credentials string) (Store, error) {
+func OpenStore(target, dir, credentials string) (ObjectStore, error) {
 	bucket, prefix, err := workerapi.SplitTarget(target)
 	if err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ const (
 	tries        = 3 // of a request; after a longer outage the caller begins again
 )
 
-// bucket is a Store below a prefix of an S3 bucket.
+// bucket is a ObjectStore below a prefix of an S3 bucket.
 type bucket struct {
 	client       *minio.Client
 	name, prefix string
@@ -41,7 +41,7 @@ type bucket struct {
 
 // openBucket signs only with the keys in the credentials file. It connects to the endpoint there, through the proxy of the
 // environment if there is one. For most of Amazon's endpoints the library takes the dual-stack name of the bucket's region.
-func openBucket(name, prefix, file string) (Store, error) {
+func openBucket(name, prefix, file string) (ObjectStore, error) {
 	a, err := readAccess(file, name)
 	if err != nil {
 		return nil, err

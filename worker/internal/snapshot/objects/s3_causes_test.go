@@ -13,13 +13,13 @@ import (
 	"drover/internal/errs"
 )
 
-func bucketAt(t *testing.T, endpoint, more string) (Store, error) {
+func bucketAt(t *testing.T, endpoint, more string) (ObjectStore, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "offsite.yaml")
 	if err := os.WriteFile(file, []byte("backups:\n  endpoint: "+endpoint+"\n  region: here\n  access_key: a\n  secret_key: b\n  "+more), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return Open("s3://backups", "db", file)
+	return OpenStore("s3://backups", "db", file)
 }
 
 func TestTheAddressingStyleCanBeSet(t *testing.T) {

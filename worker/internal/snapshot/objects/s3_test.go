@@ -18,7 +18,7 @@ import (
 	"drover/testenv/s3model"
 )
 
-func modelBucket(t *testing.T) (*s3model.Bucket, Store) {
+func modelBucket(t *testing.T) (*s3model.Bucket, ObjectStore) {
 	t.Helper()
 	on, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -29,7 +29,7 @@ func modelBucket(t *testing.T) (*s3model.Bucket, Store) {
 	if err := os.WriteFile(file, model.Credentials(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	store, err := Open(model.Target("drover"), "db", file)
+	store, err := OpenStore(model.Target("drover"), "db", file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestAFailedConnectionNamesTheServerAndTheProxyThatWereTried(t *testing.T) {
 
 func TestAnObjectIsBlamedOnlyWhileAnotherCanBeRead(t *testing.T) {
 	model, store := modelBucket(t)
-	ctx, probed := t.Context(), &Probed{Store: store, Probe: "probes/beta"}
+	ctx, probed := t.Context(), &Probed{ObjectStore: store, Probe: "probes/beta"}
 	if err := store.Put(ctx, "packs/1", []byte("content")); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestAnObjectIsBlamedOnlyWhileAnotherCanBeRead(t *testing.T) {
 }
 
 func TestAFileThatADirectoryDoesNotHandOutIsUnreadable(t *testing.T) {
-	probed := &Probed{Store: Dir{Top: t.TempDir()}, Probe: "probes/beta"}
+	probed := &Probed{ObjectStore: ObjectDir{Top: t.TempDir()}, Probe: "probes/beta"}
 	if err := os.Symlink("pack", filepath.Join(probed.String(), "pack")); err != nil { // even root cannot open it
 		t.Fatal(err)
 	}

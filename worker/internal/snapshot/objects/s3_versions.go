@@ -12,7 +12,7 @@ import (
 
 // KeepsVersions reports whether a store is known to keep deleted objects for ever: it is a bucket with versioning, and no
 // rule expires the old versions. drover never deletes a version, since those protect against whoever has its keys.
-func KeepsVersions(ctx context.Context, s Store) bool {
+func KeepsVersions(ctx context.Context, s ObjectStore) bool {
 	b, isBucket := s.(*bucket)
 	if !isBucket {
 		return false

@@ -35,10 +35,10 @@ func Denied(err error) bool {
 	return true
 }
 
-// Probed is a Store that finds out whose fault a denied read is. If it can read an object of its own at that time, and
+// Probed is a ObjectStore that finds out whose fault a denied read is. If it can read an object of its own at that time, and
 // the read is denied once more, Get fails with ErrUnreadable. Close removes that object.
 type Probed struct {
-	Store
+	ObjectStore
 	// Probe is the name of its own object. Nobody else may use that at the same time.
 	Probe string
 
@@ -46,13 +46,13 @@ type Probed struct {
 	written bool
 }
 
-// Get implements Store.
+// Get implements ObjectStore.
 func (p *Probed) Get(ctx context.Context, name string, at, size int64) ([]byte, error) {
-	data, err := p.Store.Get(ctx, name, at, size)
+	data, err := p.ObjectStore.Get(ctx, name, at, size)
 	if !Denied(err) || !p.works(ctx) {
 		return data, err
 	}
-	if data, err = p.Store.Get(ctx, name, at, size); !Denied(err) || !p.works(ctx) {
+	if data, err = p.ObjectStore.Get(ctx, name, at, size); !Denied(err) || !p.works(ctx) {
 		return data, err
 	}
 	return nil, tagged{err, ErrUnreadable}
@@ -66,7 +66,7 @@ func (p *Probed) works(ctx context.Context) bool {
 	if !written {
 		return false
 	}
-	_, err := p.Store.Get(ctx, p.Probe, 0, 1)
+	_, err := p.ObjectStore.Get(ctx, p.Probe, 0, 1)
 	return err == nil
 }
 

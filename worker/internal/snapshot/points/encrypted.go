@@ -75,7 +75,7 @@ func decrypt(from, to *os.Root, name string, key *atrest.Key) error {
 	defer in.Close()
 	info, err := in.Stat()
 	if err == nil {
-		err = owned.Check(name, info)
+		err = owned.CheckOwned(name, info)
 	}
 	if err == nil && !info.Mode().IsRegular() {
 		err = errs.New(errs.Refused, "%s is not a regular file", name)

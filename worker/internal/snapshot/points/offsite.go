@@ -20,7 +20,7 @@ import (
 // An off-site target has a repository for each workload, in a directory of its name. upload_task.go writes there.
 
 func (s *Store) offsite(target, name string) (*repository.Repository, error) {
-	store, err := objects.Open(target, name, s.Credentials)
+	store, err := objects.OpenStore(target, name, s.Credentials)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func offsitePoint(name string, s repository.Snapshot) workerapi.OffsitePoint {
 
 // CheckOffsite implements a call of workerapi.Calls.
 func (s *Store) CheckOffsite(ctx context.Context, name, target string) error {
-	store, err := objects.Open(target, name, s.Credentials)
+	store, err := objects.OpenStore(target, name, s.Credentials)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (s *Store) OffsitePoints(ctx context.Context, name, target string) (all []w
 }
 
 func (s *Store) workloadsAt(ctx context.Context, target string) ([]string, error) {
-	store, err := objects.Open(target, "", s.Credentials)
+	store, err := objects.OpenStore(target, "", s.Credentials)
 	if err != nil {
 		return nil, err
 	}

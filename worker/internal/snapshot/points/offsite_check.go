@@ -112,11 +112,11 @@ func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.Poi
 
 // readOffsite reads all that a workload has at a target, and returns the points there.
 func (s *Store) readOffsite(ctx context.Context, name, target string, ring *atrest.Key, progress func(workerapi.Copied) error) ([]repository.Snapshot, error) {
-	store, err := objects.Open(target, name, s.Credentials)
+	store, err := objects.OpenStore(target, name, s.Credentials)
 	if err != nil {
 		return nil, err
 	}
-	probed := &objects.Probed{Store: store, Probe: path.Join(probesDir, s.Host+".verify")}
+	probed := &objects.Probed{ObjectStore: store, Probe: path.Join(probesDir, s.Host+".verify")}
 	defer probed.Close(ctx)
 	far := repository.Open(probed)
 	far.CacheIndexes = true

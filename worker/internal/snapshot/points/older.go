@@ -57,7 +57,7 @@ const (
 )
 
 func newHistory(s *Store, k *kept, name string) history {
-	repo := repository.Open(objects.Dir{Top: s.dir, Below: filepath.Join(name, repositoryDir)})
+	repo := repository.Open(objects.ObjectDir{Top: s.dir, Below: filepath.Join(name, repositoryDir)})
 	return history{s: s, k: k, repo: repo, pins: map[string]int{}, writing: make(chan struct{}, 1), whole: map[string]bool{}}
 }
 

@@ -73,7 +73,7 @@ func (u *uploader) removeLeftLock(ctx context.Context) bool {
 	if left == (targetLock{}) {
 		return true
 	}
-	store, err := objects.Open(left.target, filepath.Base(u.k.dir), u.s.Credentials)
+	store, err := objects.OpenStore(left.target, filepath.Base(u.k.dir), u.s.Credentials)
 	if err != nil || repository.Open(store).RemoveLock(ctx, left.holder) != nil {
 		return false
 	}

@@ -110,7 +110,7 @@ func (u *uploading) round(ctx context.Context) (err error) {
 		return err
 	}
 	p.wrapped = len(l.Wrapped) > 0
-	if u.store.Store, err = objects.Open(u.order.Target, filepath.Base(k.dir), s.Credentials); err != nil {
+	if u.store.ObjectStore, err = objects.OpenStore(u.order.Target, filepath.Base(k.dir), s.Credentials); err != nil {
 		return err
 	}
 	ctx, unlock, err := u.lock(ctx, s.writerName(p.snapshot.Key, l.Branch))
@@ -170,7 +170,7 @@ func (u *uploading) again() {
 
 func (u *uploading) askSettings(ctx context.Context) {
 	if time.Since(u.asked) >= settingsEvery {
-		keeps := objects.KeepsVersions(ctx, u.store.Store)
+		keeps := objects.KeepsVersions(ctx, u.store.ObjectStore)
 		u.asked = time.Now()
 		u.note(func(n *historyNotes) { n.Offsite.KeepsVersions = keeps })
 	}

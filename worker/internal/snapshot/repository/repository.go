@@ -51,7 +51,7 @@ func damaged(what, format string, args ...any) error {
 // Repository is the snapshots in one store. Readers may run at any time. The caller sees that only one Save, Copy,
 // Import, Remove or Prune runs on the store at once; Lock does that between hosts.
 type Repository struct {
-	store objects.Store
+	store objects.ObjectStore
 	// CacheIndexes keeps the packs' indexes in memory between calls, which takes 18 bytes a block.
 	CacheIndexes bool
 
@@ -67,7 +67,7 @@ type Repository struct {
 }
 
 // Open returns the repository in a store, which may be empty.
-func Open(store objects.Store) *Repository {
+func Open(store objects.ObjectStore) *Repository {
 	return &Repository{
 		store: store, headers: map[objects.Object]Snapshot{}, indexes: map[string]*pack{},
 		checked: map[string]time.Time{}, probed: map[string]time.Time{}, tried: map[string]bool{}, added: -1,

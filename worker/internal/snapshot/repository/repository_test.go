@@ -36,7 +36,7 @@ type bed struct {
 
 // flaky is a store that counts the bytes put, and fails writes from some call on.
 type flaky struct {
-	objects.Dir
+	objects.ObjectDir
 	put, writes, failFrom atomic.Int64
 }
 
@@ -47,21 +47,21 @@ func (f *flaky) Put(ctx context.Context, name string, data []byte) error {
 		return errors.New("the link is down")
 	}
 	f.put.Add(int64(len(data)))
-	return f.Dir.Put(ctx, name, data)
+	return f.ObjectDir.Put(ctx, name, data)
 }
 
 func (f *flaky) Delete(ctx context.Context, name string) error {
 	if f.fails() {
 		return errors.New("the link is down")
 	}
-	return f.Dir.Delete(ctx, name)
+	return f.ObjectDir.Delete(ctx, name)
 }
 
 func newBed(t *testing.T, blocks int) *bed {
 	key, err := atrest.NewKey(keyring.NewSecret())
 	b := &bed{t: t, key: key, dir: t.TempDir(), large: make([]byte, blocks*blockSize), rand: rand.NewChaCha8([32]byte{}), sums: map[string]string{}}
 	b.must(err)
-	b.store = &flaky{Dir: objects.Dir{Top: t.TempDir()}}
+	b.store = &flaky{ObjectDir: objects.ObjectDir{Top: t.TempDir()}}
 	b.Repository = Open(b.store)
 	b.rand.Read(b.large)
 	b.change(0)
@@ -305,7 +305,7 @@ func TestAPruneThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 func TestACopyGoesOnAfterAnOutageAndThenSendsOnlyChanges(t *testing.T) {
 	b := newBed(t, packBytes/blockSize+200)
 	b.save("1")
-	far := &flaky{Dir: objects.Dir{Top: t.TempDir()}}
+	far := &flaky{ObjectDir: objects.ObjectDir{Top: t.TempDir()}}
 	copyOf := func(s Snapshot) (int64, error) {
 		far.put.Store(0)
 		err := Open(far).Copy(t.Context(), b.key, b.Repository, s, nil)
@@ -322,7 +322,7 @@ func TestACopyGoesOnAfterAnOutageAndThenSendsOnlyChanges(t *testing.T) {
 		t.Errorf("%d and %d bytes were sent for %d", first, rest, b.stored())
 	}
 	b.change(10)
-	b.Repository = Open(objects.Dir{Top: t.TempDir()}) // another host, with packs of its own
+	b.Repository = Open(objects.ObjectDir{Top: t.TempDir()}) // another host, with packs of its own
 	b.save("2")
 	sent, err := copyOf(b.all()[0])
 	if b.must(err); sent > 12*blockSize {
@@ -377,7 +377,7 @@ func TestVerifyMarksAllDamageAndTheSameSnapshotRepairsIt(t *testing.T) {
 }
 
 // forgetful is a store that lists snapshots, and then does not find them.
-type forgetful struct{ objects.Store }
+type forgetful struct{ objects.ObjectStore }
 
 func (f forgetful) Get(context.Context, string, int64, int64) ([]byte, error) {
 	return nil, fs.ErrNotExist
@@ -411,7 +411,7 @@ func TestSmallChangesCostLittleAndSurvivePruningAndCopying(t *testing.T) {
 	b.scribble(100)
 	b.change(100)
 	b.save("3")
-	all, far := b.all(), Open(objects.Dir{Top: t.TempDir()})
+	all, far := b.all(), Open(objects.ObjectDir{Top: t.TempDir()})
 	b.must(b.Remove(t.Context(), all[0]), b.Remove(t.Context(), all[1]), b.Prune(t.Context(), Pruning{Key: b.key, Now: true}), far.Copy(t.Context(), b.key, b.Repository, all[2], nil))
 	all, err := far.Snapshots(t.Context())
 	b.must(err, b.restore(far, all[0]))

@@ -41,7 +41,7 @@ type Place struct {
 	Container *container.Container `json:"container,omitempty"`
 	// Placeholder is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
 	Placeholder int `json:"seat,omitempty"`
-	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.Counter.
+	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.NamespaceCounter.
 	PidCounter int `json:"pid_counter,omitempty"`
 	// Lock is the criu.LockName of the table with which a dump locked a stopped tree's connections, or "".
 	Lock string `json:"lock,omitempty"`

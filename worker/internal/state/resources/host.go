@@ -137,7 +137,7 @@ func (h *Host) RemoveLock(s workload.Spec, table string) error {
 
 // Sees lists the host mounts that are visible to a tree of that spec, excluding those in drover's own directories.
 func (h *Host) Sees(s workload.Spec) ([]string, error) {
-	return hostmounts.Mounts(s, h.Hidden...)
+	return hostmounts.HostMounts(s, h.Hidden...)
 }
 
 // PrepareLimits enables the cgroup controllers for an incoming tree's limits, and returns the limits that drover must

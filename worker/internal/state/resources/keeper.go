@@ -100,16 +100,16 @@ func (h *Host) TmpfsDir(name string) string {
 
 // Staging returns a function that finds the place where a tree's tmpfs mounts are staged. It keeps to the first keeper
 // that answers, because a replacement would not have the received files.
-func (h *Host) Staging(name string) func(context.Context) (tmpfs.Place, error) {
+func (h *Host) Staging(name string) func(context.Context) (tmpfs.TmpfsPlace, error) {
 	var known atomic.Int64
-	return func(ctx context.Context) (tmpfs.Place, error) {
+	return func(ctx context.Context) (tmpfs.TmpfsPlace, error) {
 		if known.Load() == 0 {
 			pid, err := h.Keeper(name).Pid(ctx)
 			if err != nil {
-				return tmpfs.Place{}, err
+				return tmpfs.TmpfsPlace{}, err
 			}
 			known.Store(int64(pid))
 		}
-		return tmpfs.Place{Pid: int(known.Load()), Dir: h.TmpfsDir(name)}, nil
+		return tmpfs.TmpfsPlace{Pid: int(known.Load()), Dir: h.TmpfsDir(name)}, nil
 	}
 }

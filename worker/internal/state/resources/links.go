@@ -69,12 +69,12 @@ func (ls Links) saveLocked(all []volumes.Link) error {
 // Check refuses links of a workload that cannot be made on this host, or whose places others use. It returns those
 // that are to be made. members names the workloads whose copies here are replaced too.
 func (ls Links) Check(ctx context.Context, s workload.Spec, all []workerapi.VolumeLink, members ...string) (lacking []workerapi.VolumeLink, _ error) {
-	for _, l := range links.Lacking(all, s) {
+	for _, l := range links.LackingLinks(all, s) {
 		at := osfile.Follow(l.Path)
 		if ls.arrivesWithOther(s.Name, l.Path) {
 			continue
 		}
-		if err := links.Check(l, s); err != nil {
+		if err := links.CheckLink(l, s); err != nil {
 			return nil, err
 		}
 		if slices.ContainsFunc(ls.host.Hidden, func(own string) bool { return volumes.Nested(at, mounts.Resolve(own)) }) {
@@ -116,13 +116,13 @@ func (ls Links) Make(r *records.Record, lacking []workerapi.VolumeLink, from wor
 		return nil, err
 	}
 	for _, l := range lacking {
-		if links.Holds(l) { // by an earlier one, or by another member of the set
+		if links.LinkHolds(l) { // by an earlier one, or by another member of the set
 			continue
 		}
 		if err := MakeParents(&r.Place, l.Path, from); err != nil {
 			return paths, err
 		}
-		all = append(all, volumes.PlanLink(l.Path, links.Content(l), links.VolumeOf(l, r.Spec)))
+		all = append(all, volumes.PlanLink(l.Path, links.LinkContent(l), links.VolumeOf(l, r.Spec)))
 		link := &all[len(all)-1]
 		listAside := func() error {
 			if link.SetAside == "" {

@@ -99,7 +99,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 		all = errors.Join(all, keeper.KillTree(ctx, group, h.Images(s.Name), dumped))
 	}
 	if t := s.Traits(); t.OwnTmpfs && !t.Sandboxed { // its keeper has no mount namespace whose end would unmount them
-		all = errors.Join(all, tmpfs.Place{Pid: os.Getpid(), Dir: h.TmpfsDir(s.Name)}.Leave())
+		all = errors.Join(all, tmpfs.TmpfsPlace{Pid: os.Getpid(), Dir: h.TmpfsDir(s.Name)}.Leave())
 	}
 	all = errors.Join(all, h.EndKeeper(ctx, s.Name))
 	if p.Cgroup != "" && !p.Foreign {

@@ -39,7 +39,7 @@ const maxInspected = 32
 // Describe returns by which links the tree reaches its volumes, and who else can reach them.
 func (u VolumeUser) Describe(ctx context.Context) ([]workerapi.VolumeLink, workerapi.VolumeAccess, error) {
 	u.Pids = u.Pids[:min(len(u.Pids), maxInspected)]
-	clues := links.Clues{Paths: u.Binds}
+	clues := links.LinkClues{Paths: u.Binds}
 	owners := access.NewIDs()
 	if !u.Spec.Traits().OwnRoot {
 		owners = u.owners()
@@ -50,12 +50,12 @@ func (u VolumeUser) Describe(ctx context.Context) ([]workerapi.VolumeLink, worke
 			return nil, workerapi.VolumeAccess{}, errs.Wrap(err, "search for links to the volumes of service %s", u.Spec.Name)
 		}
 	}
-	found := links.Find(u.Spec.Volumes, clues)
+	found := links.FindLinks(u.Spec.Volumes, clues)
 	var paths []string
 	for _, l := range found {
 		paths = append(paths, l.Path)
 	}
-	return found, access.Here().Describe(u.Spec.Carried(), paths, owners), nil
+	return found, access.AccessHere().Describe(u.Spec.Carried(), paths, owners), nil
 }
 
 func (u VolumeUser) owners() access.IDs {
@@ -73,7 +73,7 @@ func (u VolumeUser) owners() access.IDs {
 }
 
 // clues collects the paths and names in the tree's commands, variables, unit and settings.
-func (u VolumeUser) clues(ctx context.Context) (c links.Clues, err error) {
+func (u VolumeUser) clues(ctx context.Context) (c links.LinkClues, err error) {
 	units, err := supervisor.OpenUnits(ctx)
 	if err != nil {
 		return c, err
@@ -101,8 +101,8 @@ func (u VolumeUser) clues(ctx context.Context) (c links.Clues, err error) {
 	c.Dirs = slices.DeleteFunc(distinct(dirs), func(dir string) bool { return startfiles.ApplicationDir(dir) == "" })
 
 	named := slices.DeleteFunc(pathsIn(args), func(path string) bool { return !isSmallText(path) })
-	etc := configuration.Host{Moves: func(string) bool { return false }} // a volume's settings name paths too
-	settings := etc.Roots(configuration.Program{Names: append(discover.NamesOf(programs), u.Unit), Args: named})
+	etc := configuration.ConfigHost{Moves: func(string) bool { return false }} // a volume's settings name paths too
+	settings := etc.Roots(configuration.ConfigProgram{Names: append(discover.NamesOf(programs), u.Unit), Args: named})
 	for _, file := range distinct(slices.Concat(settings, named, unit.LocalPaths(), unit.VariableFiles)) {
 		words = slices.AppendSeq(words, etc.Settings(file))
 	}
@@ -135,7 +135,7 @@ func isSmallText(path string) bool {
 // CheckAccess refuses a workload whose volumes, or whose processes, would be open to more users on this host than on the
 // one that from describes. skip selects volumes whose parents come with another workload.
 func CheckAccess(s workload.Spec, from workerapi.VolumeAccess, skip func(volume string) bool) error {
-	here := access.Here()
+	here := access.AccessHere()
 	for _, v := range s.Volumes {
 		if v.Shared || volumes.IsInner(v, s.Volumes) || skip(v.Host) {
 			continue
@@ -159,7 +159,7 @@ func MakeParents(p *records.Place, path string, from workerapi.VolumeAccess) err
 		p.Made = append(p.Made, made)
 		dir, err := volumes.OpenMade(made)
 		if err == nil {
-			err = cmp.Or(access.Apply(dir, access.Here().ForParent(from, made)), dir.Close())
+			err = cmp.Or(access.ApplyAccess(dir, access.AccessHere().ForParent(from, made)), dir.Close())
 		}
 		failed = cmp.Or(failed, errs.Wrap(err, "give %s its owner, mode and ACLs", made))
 	})

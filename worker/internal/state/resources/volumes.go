@@ -177,7 +177,7 @@ func makeVolumes(p *records.Place, s workload.Spec) error {
 		if len(p.Made) == made {
 			continue
 		}
-		uid, gid, err := keeper.IDs(s.User)
+		uid, gid, err := keeper.NumericIDs(s.User)
 		if err == nil {
 			err = volumes.Give(v.At(), uid, gid)
 		}

@@ -27,18 +27,18 @@ const (
 	lookupTime = 10 * time.Second
 )
 
-// Account is who a command runs as.
-type Account struct {
+// TreeAccount is who a command runs as.
+type TreeAccount struct {
 	UID, GID int
 	Groups   []int    // supplementary
 	Env      []string // HOME, USER and LOGNAME, if the user was given by name
 }
 
 // IDs returns the account as uid:gid.
-func (a Account) IDs() string { return fmt.Sprint(a.UID, ":", a.GID) }
+func (a TreeAccount) IDs() string { return fmt.Sprint(a.UID, ":", a.GID) }
 
-// Named reports whether USER[:GROUP] has a name in it.
-func Named(who string) bool {
+// IsNamed reports whether USER[:GROUP] has a name in it.
+func IsNamed(who string) bool {
 	return slices.ContainsFunc(strings.SplitN(who, ":", 2), func(part string) bool {
 		_, isNumber := number(part)
 		return part != "" && !isNumber
@@ -50,9 +50,9 @@ func number(text string) (int, bool) {
 	return n, err == nil
 }
 
-// Resolve looks USER[:GROUP] up in the root file system at root. For "/" it also asks the host's name service. A user
+// ResolveUser looks USER[:GROUP] up in the root file system at root. For "/" it also asks the host's name service. A user
 // given by name gets that user's groups, unless a group is given.
-func Resolve(ctx context.Context, root, who string) (a Account, err error) {
+func ResolveUser(ctx context.Context, root, who string) (a TreeAccount, err error) {
 	db := database{root}
 	name, group, grouped := strings.Cut(who, ":")
 	if name == "" || grouped && group == "" {
@@ -64,7 +64,7 @@ func Resolve(ctx context.Context, root, who string) (a Account, err error) {
 		if err != nil {
 			return a, err
 		}
-		a = Account{UID: u.Uid, GID: u.Gid, Env: []string{"HOME=" + cmp.Or(u.Home, "/"), "USER=" + name, "LOGNAME=" + name}}
+		a = TreeAccount{UID: u.Uid, GID: u.Gid, Env: []string{"HOME=" + cmp.Or(u.Home, "/"), "USER=" + name, "LOGNAME=" + name}}
 	}
 	if !grouped {
 		a.Groups, err = db.groupsOf(ctx, name, a.GID)
@@ -121,7 +121,7 @@ func (db database) groupsOf(ctx context.Context, name string, primary int) ([]in
 // file returns /etc/passwd or /etc/group without the lines whose IDs are not numbers. The parser would read such an ID
 // as 0, which is root's.
 func (db database) file(table string) io.Reader {
-	text, _ := io.ReadAll(File(db.root, "etc/"+table)) // it is in memory
+	text, _ := io.ReadAll(OpenAccountFile(db.root, "etc/"+table)) // it is in memory
 	var valid bytes.Buffer
 	for line := range strings.Lines(string(text)) {
 		fields := append(strings.Split(strings.TrimSpace(line), ":"), "", "", "")
@@ -148,9 +148,9 @@ func (db database) ask(ctx context.Context, table, name string) (string, error) 
 	return string(answer), nil
 }
 
-// File returns the content of a file below root. Symbolic links are resolved inside root. A file that cannot be read
+// OpenAccountFile returns the content of a file below root. Symbolic links are resolved inside root. A file that cannot be read
 // counts as empty.
-func File(root, name string) io.Reader {
+func OpenAccountFile(root, name string) io.Reader {
 	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return bytes.NewReader(nil)

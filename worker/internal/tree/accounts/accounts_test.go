@@ -20,14 +20,14 @@ func TestNamesAreResolvedInTheWorkloadsRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	env := []string{"HOME=/var/lib/postgresql", "USER=postgres", "LOGNAME=postgres"}
-	for who, want := range map[string]Account{
+	for who, want := range map[string]TreeAccount{
 		"postgres":       {UID: 105, GID: 108, Groups: []int{104, 108}, Env: env},
 		"postgres:staff": {UID: 105, GID: 50, Env: env},
 		"postgres:7":     {UID: 105, GID: 7, Env: env},
 		"999:staff":      {UID: 999, GID: 50},
 	} {
-		got, err := Resolve(t.Context(), root, who)
-		if d := cmp.Diff(want, got); d != "" || err != nil || !Named(who) {
+		got, err := ResolveUser(t.Context(), root, who)
+		if d := cmp.Diff(want, got); d != "" || err != nil || !IsNamed(who) {
 			t.Errorf("%s: %v %s", who, err, d)
 		}
 	}
@@ -35,11 +35,11 @@ func TestNamesAreResolvedInTheWorkloadsRoot(t *testing.T) {
 		"root": errs.NotFound, "postgres:root": errs.NotFound, "torn": errs.NotFound, "1:torn": errs.NotFound,
 		"postgres:": errs.Invalid, ":staff": errs.Invalid,
 	} {
-		if got, err := Resolve(t.Context(), root, who); err == nil || errs.KindOf(err) != want {
+		if got, err := ResolveUser(t.Context(), root, who); err == nil || errs.KindOf(err) != want {
 			t.Errorf("%s: %+v, %v", who, got, err)
 		}
 	}
-	if slices.ContainsFunc([]string{"", "0", "33:33", "33:"}, Named) {
+	if slices.ContainsFunc([]string{"", "0", "33:33", "33:"}, IsNamed) {
 		t.Error("numbers are taken for names")
 	}
 }
@@ -56,10 +56,10 @@ esac`
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir)
-	if a, err := Resolve(t.Context(), "/", "ldap-ada"); err != nil || a.IDs() != "70001:70000" || !slices.Equal(a.Groups, []int{70000, 70005}) {
+	if a, err := ResolveUser(t.Context(), "/", "ldap-ada"); err != nil || a.IDs() != "70001:70000" || !slices.Equal(a.Groups, []int{70000, 70005}) {
 		t.Errorf("%+v, %v", a, err)
 	}
-	if _, err := Resolve(t.Context(), dir, "ldap-ada"); err == nil {
+	if _, err := ResolveUser(t.Context(), dir, "ldap-ada"); err == nil {
 		t.Error("a private root has the host's users")
 	}
 }

@@ -66,7 +66,7 @@ func newPlan(ctx context.Context, t Tree, req workerapi.ExecRequest) (plan, erro
 	}
 	inherited, named := environOf(t.Pid), []string(nil)
 	if req.User != "" {
-		a, err := accounts.Resolve(ctx, rootOf(t.Pid), req.User)
+		a, err := accounts.ResolveUser(ctx, rootOf(t.Pid), req.User)
 		if err != nil {
 			return p, err
 		}

@@ -25,8 +25,8 @@ const (
 	mostCut  = 256 << 20
 )
 
-// Policy says which connections a dump leaves behind.
-type Policy struct {
+// CutPolicy says which connections a dump leaves behind.
+type CutPolicy struct {
 	Spec    workload.Spec
 	Options engine.Options // of the dump
 	// Leaves says that the tree moves away from the network that it is in, except for Address. A checkpoint does not: it
@@ -40,7 +40,7 @@ type Policy struct {
 }
 
 // cuts reports whether a connection is left behind.
-func (p Policy) cuts(e image.End) bool {
+func (p CutPolicy) cuts(e image.End) bool {
 	local, agreed := e.Local.Addr(), p.Options.ResetConnections
 	switch e.Transport {
 	case image.TCP:
@@ -59,12 +59,12 @@ func (p Policy) cuts(e image.End) bool {
 	return (agreed || service) && !p.isLogSocket(e)
 }
 
-func (p Policy) isLogSocket(e image.End) bool {
+func (p CutPolicy) isLogSocket(e image.End) bool {
 	return slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
 }
 
 // inSet reports whether a TCP connection may live on because other trees move with this one.
-func (p Policy) inSet(e image.End) bool {
+func (p CutPolicy) inSet(e image.End) bool {
 	return isPeer(e.Peer, p.Options) || slices.ContainsFunc(p.Options.SetEnds, func(at netip.AddrPort) bool {
 		if at.Port() == 0 {
 			return at.Addr() == e.Local.Addr()
@@ -81,14 +81,14 @@ type end struct {
 
 // Cut removes from a dump's images the connections that p leaves behind, and blanks the mapped caches of the host's
 // services. It does not touch the tree.
-func Cut(images string, p Policy) error {
+func Cut(images string, p CutPolicy) error {
 	if err := image.Blank(images, func(path string) bool { _, is := OfCache(p.Spec, path); return is }, staleCache()); err != nil {
 		return errs.WrapAs(errs.Failed, err, "take the host's caches out of the images")
 	}
 	return errs.WrapAs(errs.Failed, cutConnections(images, p), "take connections out of the images")
 }
 
-func cutConnections(images string, p Policy) error {
+func cutConnections(images string, p CutPolicy) error {
 	all, err := image.Ends(images)
 	if err == nil && p.Options.InSet {
 		all, err = cutPairs(images, all, p)
@@ -115,8 +115,8 @@ func cutConnections(images string, p Policy) error {
 
 // cutPairs takes out the unix connections with other members of the set, which the target makes anew (package pairs). It
 // returns the other connections, and fails if one of them is a unix connection that must not be left behind.
-func cutPairs(images string, all []image.End, p Policy) (others []image.End, err error) {
-	ends, err := pairs.Read(images)
+func cutPairs(images string, all []image.End, p CutPolicy) (others []image.End, err error) {
+	ends, err := pairs.readPairs(images)
 	if err != nil {
 		return nil, err
 	}
@@ -138,11 +138,11 @@ func cutPairs(images string, all []image.End, p Policy) (others []image.End, err
 	return others, image.Cut(images, paired)
 }
 
-// Connections are the connections that Cut has taken out of a dump.
-type Connections []end
+// CutConnections are the connections that Cut has taken out of a dump.
+type CutConnections []end
 
-// Read returns the connections that Cut has taken out of the dump in the directory images.
-func Read(images string) (all Connections, err error) {
+// ReadCuts returns the connections that Cut has taken out of the dump in the directory images.
+func ReadCuts(images string) (all CutConnections, err error) {
 	f, err := os.Open(filepath.Join(images, cutImage))
 	if err == nil {
 		defer f.Close()
@@ -155,7 +155,7 @@ func Read(images string) (all Connections, err error) {
 }
 
 // TCP returns only the TCP connections.
-func (all Connections) TCP() (tcp []image.Connection) {
+func (all CutConnections) TCP() (tcp []image.Connection) {
 	for _, e := range all {
 		if e.Transport == image.TCP {
 			tcp = append(tcp, image.Connection{Local: e.Local, Peer: e.Peer, Accepted: e.Accepted})

@@ -16,7 +16,7 @@ func TestOnlyConnectionsThatCannotMoveAreCut(t *testing.T) {
 	stream := func(inode uint32, path string) image.End {
 		return image.End{Transport: image.UnixStream, Inode: inode, Path: path}
 	}
-	move := Policy{Leaves: true, Address: netip.MustParseAddr("10.0.0.50"), Options: engine.Options{Outlets: []engine.Outlet{{Inode: 7}}}}
+	move := CutPolicy{Leaves: true, Address: netip.MustParseAddr("10.0.0.50"), Options: engine.Options{Outlets: []engine.Outlet{{Inode: 7}}}}
 	agreed := move
 	agreed.Options.ResetConnections = true
 	checkpoint, apart := agreed, agreed
@@ -61,7 +61,7 @@ func TestConnectionsAcrossABridgeWithinASetAreNotCut(t *testing.T) {
 		"by the source's own address":    {published("10.89.0.2:4000", "10.0.0.1:15432"), true},
 		"from a host that has no member": {published("127.0.0.1:4000", "127.0.0.1:15432"), true},
 	} {
-		p := Policy{Leaves: true, OwnNetwork: true, Options: o, NAT: NAT{}}
+		p := CutPolicy{Leaves: true, OwnNetwork: true, Options: o, NAT: NAT{}}
 		if inSet(c.flow, o) {
 			p.NAT = NewNAT([]network.Flow{c.flow})
 		}

@@ -41,7 +41,7 @@ func Relayable(addr netip.Addr, all []image.Connection) (map[image.Connection]bo
 
 // Readdress gives the relayable connections in the images of a dump the workload's address, and returns those that are
 // open. It comes before Cut, and does not touch the tree.
-func Readdress(images string, p Policy) ([]routed.Relayed, error) {
+func Readdress(images string, p CutPolicy) ([]routed.Relayed, error) {
 	ends, err := image.Ends(images)
 	if err != nil {
 		return nil, errs.WrapAs(errs.Failed, err, "find the connections in the images")

@@ -20,7 +20,7 @@ const passMark = 0xc114
 
 // each calls f with a duplicate of each connection's socket, and returns the first error. pids are the processes of the
 // tree that has the sockets.
-func (all Connections) each(pids []int, f func(e end, fd, pid int) error) (first error) {
+func (all CutConnections) each(pids []int, f func(e end, fd, pid int) error) (first error) {
 	tree := sockets.NewTree(pids)
 	for _, e := range all {
 		if err := tree.With(e.At, func(fd, pid int) error { return f(e, fd, pid) }); err != nil && first == nil {
@@ -32,7 +32,7 @@ func (all Connections) each(pids []int, f func(e end, fd, pid int) error) (first
 
 // Reset ends the connections in the held tree from which they were dumped, and so tells their peers. If that tree runs
 // again, it finds them reset. Reset is idempotent.
-func (all Connections) Reset(pids []int) error {
+func (all CutConnections) Reset(pids []int) error {
 	return all.each(pids, func(e end, fd, _ int) error {
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil || st.Ino != uint64(e.Inode) {
@@ -74,7 +74,7 @@ func resetTCP(fd int) error {
 
 // Resume resets the sockets of the cut connections in a restored tree that is still held. The restore has left them
 // unconnected. They get the error ECONNRESET, because a program would take a plain end of file for the end of the data.
-func (all Connections) Resume(pids []int) error {
+func (all CutConnections) Resume(pids []int) error {
 	return all.each(pids, func(e end, fd, pid int) error {
 		if e.Transport == image.TCP {
 			return breakTCP(fd)

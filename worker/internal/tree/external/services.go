@@ -18,8 +18,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Service is a service of the host whose clients connect again by themselves when their connection is reset.
-type Service struct {
+// LocalService is a service of the host whose clients connect again by themselves when their connection is reset.
+type LocalService struct {
 	Name    string
 	Unit    string   // the systemd unit that provides it
 	Sockets []string // the paths that it listens at
@@ -29,9 +29,9 @@ type Service struct {
 	Optional bool
 }
 
-// Services lists the host's services that drover knows. Log sockets are not among them: the engine reconnects those
+// services lists the host's services that drover knows. Log sockets are not among them: the engine reconnects those
 // (see also package pid1).
-var Services = []Service{
+var services = []LocalService{
 	{
 		Name: "SSSD", Unit: "sssd", Caches: []string{"/var/lib/sss/mc/"},
 		Sockets: []string{"/var/lib/sss/pipes/nss", "/var/lib/sss/pipes/pam", "/var/lib/sss/pipes/private/pam"},
@@ -47,36 +47,38 @@ var Services = []Service{
 	{Name: "epmd", Unit: "epmd.socket", Port: 4369}, // an Erlang node registers its name for as long as it is connected
 }
 
-func find(is func(Service) bool) (Service, bool) {
-	if i := slices.IndexFunc(Services, is); i >= 0 {
-		return Services[i], true
+func find(is func(LocalService) bool) (LocalService, bool) {
+	if i := slices.IndexFunc(services, is); i >= 0 {
+		return services[i], true
 	}
-	return Service{}, false
+	return LocalService{}, false
 }
 
-// Named returns the service of that name.
-func Named(name string) (Service, bool) { return find(func(s Service) bool { return s.Name == name }) }
+// NamedService returns the service of that name.
+func NamedService(name string) (LocalService, bool) {
+	return find(func(s LocalService) bool { return s.Name == name })
+}
 
 // AtPath returns the service that takes connections at a path.
-func AtPath(path string) (Service, bool) {
-	return find(func(s Service) bool { return slices.Contains(s.Sockets, path) })
+func AtPath(path string) (LocalService, bool) {
+	return find(func(s LocalService) bool { return slices.Contains(s.Sockets, path) })
 }
 
 // AtPort returns the service that takes TCP connections at an address.
-func AtPort(at netip.AddrPort) (Service, bool) {
-	return find(func(s Service) bool { return s.Port != 0 && s.Port == at.Port() && at.Addr().IsLoopback() })
+func AtPort(at netip.AddrPort) (LocalService, bool) {
+	return find(func(s LocalService) bool { return s.Port != 0 && s.Port == at.Port() && at.Addr().IsLoopback() })
 }
 
 // OfCache returns the service whose cache a workload sees at a path.
-func OfCache(spec workload.Spec, path string) (Service, bool) {
-	return find(func(s Service) bool {
+func OfCache(spec workload.Spec, path string) (LocalService, bool) {
+	return find(func(s LocalService) bool {
 		return slices.ContainsFunc(s.Caches, func(c string) bool { return strings.HasPrefix(path, c) }) && !spec.Traits().OwnRoot
 	})
 }
 
-// Sockets returns the paths of this host's services (engine.Options.HostSockets).
-func Sockets() (paths []string) {
-	for _, s := range Services {
+// ServiceSockets returns the paths of this host's services (engine.Options.HostSockets).
+func ServiceSockets() (paths []string) {
+	for _, s := range services {
 		paths = append(paths, s.Sockets...)
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { _, err := os.Lstat(path); return err != nil })

@@ -18,8 +18,8 @@ var harms = map[string]string{
 	"smbd": "its clients would not see each other's locks on open files",
 }
 
-// Harm names a process among pids that relies on inode numbers, and says what new ones would do. It returns "" if there is none.
-func Harm(pids []int) string {
+// InodeHarm names a process among pids that relies on inode numbers, and says what new ones would do. It returns "" if there is none.
+func InodeHarm(pids []int) string {
 	for _, pid := range pids {
 		if st, err := proc.Stat(pid); err == nil && harms[st.Comm] != "" { // one that has ended does not matter
 			return st.Comm + " remembers the inodes of its files, which change on another host: " + harms[st.Comm]

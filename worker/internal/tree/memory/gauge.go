@@ -15,8 +15,8 @@ const (
 	share = 100
 )
 
-// Gauge caches a recent measurement of one tree's memory. The zero value is ready to use.
-type Gauge struct {
+// MemoryGauge caches a recent measurement of one tree's memory. The zero value is ready to use.
+type MemoryGauge struct {
 	mu   sync.Mutex
 	last workload.Memory
 	next time.Time // the earliest time of the next measurement
@@ -25,7 +25,7 @@ type Gauge struct {
 
 // Read returns the tree's memory use. It measures again if a measurement is due and calm is true; pass false during a
 // move. resident, the sum of the resident sets, is used until the first measurement.
-func (g *Gauge) Read(pids []int, resident int64, calm bool) workload.Memory {
+func (g *MemoryGauge) Read(pids []int, resident int64, calm bool) workload.Memory {
 	g.mu.Lock()
 	if calm && !g.busy && !time.Now().Before(g.next) {
 		g.busy = true
@@ -44,9 +44,9 @@ func (g *Gauge) Read(pids []int, resident int64, calm bool) workload.Memory {
 	return g.last
 }
 
-func (g *Gauge) measure(pids []int) {
+func (g *MemoryGauge) measure(pids []int) {
 	begun := time.Now()
-	m := Of(pids)
+	m := MemoryOf(pids)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.last, g.busy, g.next = m, false, time.Now().Add(share*time.Since(begun))

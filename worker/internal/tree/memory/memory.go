@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// worthAWalk is how many bytes a tree's processes must possibly share through fork before Of measures the sharing,
+	// worthAWalk is how many bytes a tree's processes must possibly share through fork before MemoryOf measures the sharing,
 	// which makes the kernel walk their page tables.
 	worthAWalk = 64 << 20
 	// mostWalked is the resident memory, in bytes, of the largest tree whose page tables are walked to measure sharing.
@@ -17,10 +17,10 @@ const (
 	mostWalked = 32 << 30
 )
 
-// Of measures the memory of a tree's processes, ignoring those that have ended. Shared memory counts once if any
+// MemoryOf measures the memory of a tree's processes, ignoring those that have ended. Shared memory counts once if any
 // process has it mapped, touched or not. If the tree is too large to walk, private pages shared since a fork count once
 // per process.
-func Of(pids []int) workload.Memory {
+func MemoryOf(pids []int) workload.Memory {
 	var private, largest, resident int64
 	shared := map[[2]uint64]int64{} // by device and inode
 	for _, pid := range pids {

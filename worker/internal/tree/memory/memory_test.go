@@ -17,7 +17,7 @@ const mib = 1 << 20
 
 // TestWhatProcessesShareCountsOnce has children that share private memory with this process, since the fork, and a piece of shared memory.
 func TestWhatProcessesShareCountsOnce(t *testing.T) {
-	before := Of([]int{os.Getpid()})
+	before := MemoryOf([]int{os.Getpid()})
 	const private, shared, children = 200 * mib, 100 * mib, 5
 	for size, kind := range map[int]int{private: unix.MAP_PRIVATE, shared: unix.MAP_SHARED} {
 		b, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, kind|unix.MAP_ANON)
@@ -47,11 +47,11 @@ func TestWhatProcessesShareCountsOnce(t *testing.T) {
 			t.Errorf("%s: %d MiB, want some %d", what, got/mib, want/mib)
 		}
 	}
-	m := Of(pids)
+	m := MemoryOf(pids)
 	near("distinct", m.Distinct, before.Distinct+private+shared)
 	near("apart", m.Apart, (children+1)*(before.Apart+private)+2*shared)
 
-	var g Gauge
+	var g MemoryGauge
 	if m := g.Read(pids, 7*atOnce, false); m.Distinct != 7*atOnce || m.Apart != 7*atOnce {
 		t.Errorf("a tree that has not been measured has %+v", m)
 	}

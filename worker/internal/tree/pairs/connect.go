@@ -17,35 +17,35 @@ import (
 	"drover/internal/linux/thread"
 )
 
-// Arrived is what one tree's images say of its connections.
-type Arrived struct {
-	Ends   []End
-	NetNS  string              // as in Tree
+// ArrivedPairs is what one tree's images say of its connections.
+type ArrivedPairs struct {
+	Ends   []PairEnd
+	NetNS  string              // as in PairedTree
 	queues map[uint32][][]byte // by inode
 }
 
-// Load reads a tree's Unix connections, and their queued data, from its images.
-func Load(images string) (a Arrived, err error) {
-	if a.Ends, err = Read(images); err == nil && len(a.Ends) > 0 {
+// LoadPairs reads a tree's Unix connections, and their queued data, from its images.
+func LoadPairs(images string) (a ArrivedPairs, err error) {
+	if a.Ends, err = readPairs(images); err == nil && len(a.Ends) > 0 {
 		a.queues, err = image.Queues(images)
 	}
 	return a, err
 }
 
-// Sockets are the new ends of connections, by the inodes of the old ones.
-type Sockets map[uint32]*os.File
+// PairSockets are the new ends of connections, by the inodes of the old ones.
+type PairSockets map[uint32]*os.File
 
-// Connect recreates the Unix connections between the trees of a set, in the set's network namespace. Call it before any
+// ConnectPairs recreates the Unix connections between the trees of a set, in the set's network namespace. Call it before any
 // of the trees is restored, because the sockets' abstract names must be free. Each tree's restore closes its own ends
-// (Sockets.Pass).
-func Connect(trees []Arrived) (made Sockets, err error) {
-	ends, queues := map[uint32]End{}, map[uint32][][]byte{}
+// (PairSockets.Pass).
+func ConnectPairs(trees []ArrivedPairs) (made PairSockets, err error) {
+	ends, queues := map[uint32]PairEnd{}, map[uint32][][]byte{}
 	for _, t := range trees {
 		for _, e := range t.Ends {
 			ends[e.Inode], queues[e.Inode] = e, t.queues[e.Inode]
 		}
 	}
-	if made = (Sockets{}); len(ends) == 0 {
+	if made = (PairSockets{}); len(ends) == 0 {
 		return made, nil
 	}
 	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err == nil { // changing a thread's user resets this flag
@@ -59,9 +59,9 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 		}
 		return nil
 	})
-	for _, step := range []func(End) error{
-		func(e End) error { return send(made.fd(e.Peer), queues[e.Inode]) },
-		func(e End) error { return e.finish(made.fd(e.Inode)) },
+	for _, step := range []func(PairEnd) error{
+		func(e PairEnd) error { return send(made.fd(e.Peer), queues[e.Inode]) },
+		func(e PairEnd) error { return e.finish(made.fd(e.Inode)) },
 	} {
 		for _, e := range ends {
 			if err == nil {
@@ -80,7 +80,7 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 
 // Pass offers a tree's ends to the restore from its images, which must have this process as its engine.Lender. The
 // caller runs release once that restore is held or has failed.
-func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
+func (s PairSockets) Pass(images string, ends []PairEnd) (release func(), err error) {
 	passed := map[string]int{}
 	var own []*os.File
 	for _, e := range ends {
@@ -91,12 +91,12 @@ func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
 
 // fd returns a socket's descriptor. File.Fd does not change the socket's mode, because the socket was blocking when its
 // File was made.
-func (s Sockets) fd(inode uint32) int { return int(s[inode].Fd()) }
+func (s PairSockets) fd(inode uint32) int { return int(s[inode].Fd()) }
 
-func (s Sockets) keep(e End, fd int) { s[e.Inode] = os.NewFile(uintptr(fd), "socket") }
+func (s PairSockets) keep(e PairEnd, fd int) { s[e.Inode] = os.NewFile(uintptr(fd), "socket") }
 
 // enterNetwork moves the calling thread into the set's network.
-func (a Arrived) enterNetwork() error {
+func (a ArrivedPairs) enterNetwork() error {
 	if a.NetNS == "" {
 		return nil
 	}
@@ -134,7 +134,7 @@ func enterScratch() error {
 }
 
 // connect makes the connection between two ends, unless it is made already.
-func (s Sockets) connect(server, client End) error {
+func (s PairSockets) connect(server, client PairEnd) error {
 	switch {
 	case client.Inode != server.Peer || client.Peer != server.Inode || client.Kind != server.Kind:
 		return fmt.Errorf("no member has the other end of socket %d", server.Inode)
@@ -157,7 +157,7 @@ func (s Sockets) connect(server, client End) error {
 
 // accept connects two ends through a temporary listener. It listens and connects as the original users, so that
 // SO_PEERCRED reports the same user on each end as before.
-func (s Sockets) accept(server, client End) error {
+func (s PairSockets) accept(server, client PairEnd) error {
 	listener, err := server.bound()
 	if err != nil {
 		return err
@@ -191,7 +191,7 @@ func (s Sockets) accept(server, client End) error {
 }
 
 // bound returns a new socket with the end's name.
-func (e End) bound() (int, error) {
+func (e PairEnd) bound() (int, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, e.Kind|unix.SOCK_CLOEXEC, 0)
 	if err != nil || len(e.Name) == 0 {
 		return fd, err
@@ -209,10 +209,10 @@ func (e End) bound() (int, error) {
 	return fd, err
 }
 
-func (e End) hasPath() bool { return len(e.Name) > 0 && !strings.HasPrefix(string(e.Name), "@") }
+func (e PairEnd) hasPath() bool { return len(e.Name) > 0 && !strings.HasPrefix(string(e.Name), "@") }
 
 // unlink frees the end's name for the next connection.
-func (e End) unlink() {
+func (e PairEnd) unlink() {
 	if e.hasPath() {
 		_ = unix.Unlink(string(e.Name)) // else the next bind fails
 	}
@@ -239,7 +239,7 @@ func send(fd int, packets [][]byte) error {
 }
 
 // finish gives a socket the end's state. Both ends must have their data by then.
-func (e End) finish(fd int) error {
+func (e PairEnd) finish(fd int) error {
 	err := unix.SetNonblock(fd, e.NonBlocking)
 	for _, o := range e.Options {
 		err = errors.Join(err, o.set(fd))

@@ -19,8 +19,8 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Tree is a member of a set. One outside the set's network has no Pids: CRIU cannot dump a socket of another network.
-type Tree struct {
+// PairedTree is a member of a set. One outside the set's network has no Pids: CRIU cannot dump a socket of another network.
+type PairedTree struct {
 	Name  string
 	Pids  []int
 	NetNS string // the network of all members; "" for the host's
@@ -32,8 +32,8 @@ type holder struct {
 	pid, fd int
 }
 
-// Sight is the snapshot of a set's unix sockets that Inspect returns.
-type Sight struct {
+// PairSight is the snapshot of a set's unix sockets that InspectPairs returns.
+type PairSight struct {
 	netns   string
 	sockets map[uint32]socktab.Unix // all unix sockets in netns, by inode
 	holders map[uint32]holder
@@ -49,9 +49,9 @@ type waiting struct {
 	client   string // "" if it has closed its end
 }
 
-// Inspect lists the unix sockets of a set.
-func Inspect(trees []Tree) *Sight {
-	s := &Sight{holders: map[uint32]holder{}, shared: map[uint32]string{}}
+// InspectPairs lists the unix sockets of a set.
+func InspectPairs(trees []PairedTree) *PairSight {
+	s := &PairSight{holders: map[uint32]holder{}, shared: map[uint32]string{}}
 	for _, t := range trees {
 		s.netns = t.NetNS
 	}
@@ -91,7 +91,7 @@ func list(netns string) (all map[uint32]socktab.Unix, _ error) {
 }
 
 // NoLookups returns an engine.ErrMoment if a tree is asking its host for a name.
-func (s *Sight) NoLookups(tree string) error {
+func (s *PairSight) NoLookups(tree string) error {
 	for client, server := range socktab.Lookups(s.sockets) {
 		if s.holders[client].tree == tree {
 			return errs.New(errs.Failed, "%s is looking up a name at %s: %w", tree, server, engine.ErrMoment).WithNext("try again")
@@ -102,7 +102,7 @@ func (s *Sight) NoLookups(tree string) error {
 
 // Ends describes a frozen tree's connections with the other trees, which are frozen too. The error wraps
 // engine.ErrMoment if it may help to let them run a little longer.
-func (s *Sight) Ends(tree string) (all []End, err error) {
+func (s *PairSight) Ends(tree string) (all []PairEnd, err error) {
 	if s.err != nil {
 		return nil, s.err
 	}
@@ -123,7 +123,7 @@ func (s *Sight) Ends(tree string) (all []End, err error) {
 			continue
 		}
 		peer := s.sockets[socket.Peer]
-		e := End{Inode: inode, Peer: socket.Peer, Name: []byte(socket.Name), Shutdown: socket.Shutdown}
+		e := PairEnd{Inode: inode, Peer: socket.Peer, Name: []byte(socket.Name), Shutdown: socket.Shutdown}
 		e.Accepted = socket.Name != "" && (peer.Name == "" || names[socket.Name] > 1)
 		if err = e.complete(own, socket); s.shared[inode] != "" {
 			err = errs.New(errs.Refused, "%s has the same socket open", s.shared[inode]).WithNext("adopt their common parent")
@@ -138,7 +138,7 @@ func (s *Sight) Ends(tree string) (all []End, err error) {
 
 // complete fills in the fields that must be read from the socket's descriptor. It fails if the socket is in a state
 // that cannot move.
-func (e *End) complete(h holder, socket socktab.Unix) error {
+func (e *PairEnd) complete(h holder, socket socktab.Unix) error {
 	fd, err := osfile.DuplicateFrom(h.pid, h.fd)
 	if err != nil {
 		return fmt.Errorf("look at descriptor %d of process %d: %w", h.fd, h.pid, err)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAMemberThatLooksUpANameAsksForAnotherAttempt(t *testing.T) {
-	s := Sight{
+	s := PairSight{
 		sockets: map[uint32]socktab.Unix{1: {Peer: 2}, 2: {Name: "/run/systemd/userdb/io.systemd.DynamicUser", Peer: 1}},
 		holders: map[uint32]holder{1: {tree: "app"}},
 	}

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Option is the value of an option of the level SOL_SOCKET.
-type Option struct {
+// pairOption is the value of an option of the level SOL_SOCKET.
+type pairOption struct {
 	Name  int    `json:"name"`
 	Value []byte `json:"value"`
 }
@@ -35,16 +35,16 @@ func option(fd, name, capacity int) ([]byte, error) {
 }
 
 // optionsOf returns those of the kept options that this kernel has.
-func optionsOf(fd int) (all []Option) {
+func optionsOf(fd int) (all []pairOption) {
 	for _, name := range kept {
 		if value, err := option(fd, name, 16); err == nil {
-			all = append(all, Option{name, value})
+			all = append(all, pairOption{name, value})
 		}
 	}
 	return all
 }
 
-func (o Option) set(fd int) error {
+func (o pairOption) set(fd int) error {
 	var err error
 	if force, is := forced[o.Name]; is && len(o.Value) == 4 {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, force, int(binary.NativeEndian.Uint32(o.Value)/2))

@@ -1,7 +1,7 @@
 // Package pairs moves the unix connections between the trees of a set, a group of workloads that move together.
 //
-// CRIU restores a connection only if one dump has both ends. So Inspect and Sight.Ends describe the ends while all
-// trees are frozen, and CRIU dumps each without its peer, with the data that waits in it. On the target, Connect makes
+// CRIU restores a connection only if one dump has both ends. So InspectPairs and PairSight.Ends describe the ends while all
+// trees are frozen, and CRIU dumps each without its peer, with the data that waits in it. On the target, ConnectPairs makes
 // the connections anew, and each restore inherits its ends. Nothing changes on the source, so a rollback loses nothing.
 //
 // Data in a connection that is not accepted yet cannot be read. Order lets the servers accept such connections before
@@ -26,8 +26,8 @@ const (
 	mostRead  = 256 << 20
 )
 
-// End is one tree's end of a connection with another tree.
-type End struct {
+// PairEnd is one tree's end of a connection with another tree.
+type PairEnd struct {
 	Inode uint32 `json:"inode"`
 	Peer  uint32 `json:"peer"`
 	Kind  int    `json:"kind"`           // SOCK_STREAM or SOCK_SEQPACKET
@@ -37,11 +37,11 @@ type End struct {
 	PeerUser    sockopt.User `json:"peer_user"`
 	NonBlocking bool         `json:"non_blocking,omitempty"`
 	Shutdown    uint8        `json:"shutdown,omitempty"` // see socktab.Unix
-	Options     []Option     `json:"options,omitempty"`
+	Options     []pairOption `json:"options,omitempty"`
 }
 
-// Write adds a tree's ends to its images.
-func Write(images string, ends []End) error {
+// WritePairs adds a tree's ends to its images.
+func WritePairs(images string, ends []PairEnd) error {
 	if len(ends) == 0 {
 		return nil
 	}
@@ -52,8 +52,8 @@ func Write(images string, ends []End) error {
 	return errs.WrapAs(errs.Failed, err, "write %s", endsImage)
 }
 
-// Read returns the ends in a tree's images.
-func Read(images string) (ends []End, err error) {
+// readPairs returns the ends in a tree's images.
+func readPairs(images string) (ends []PairEnd, err error) {
 	f, err := os.Open(filepath.Join(images, endsImage))
 	if err == nil {
 		defer f.Close()

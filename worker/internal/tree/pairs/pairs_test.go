@@ -15,7 +15,7 @@ import (
 	"drover/internal/linux/sockopt"
 )
 
-func must(t *testing.T, err error) {
+func pairsMust(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -23,18 +23,18 @@ func must(t *testing.T, err error) {
 }
 
 // treeWith returns a tree that has these sockets.
-func treeWith(t *testing.T, name string, sockets ...*os.File) Tree {
+func treeWith(t *testing.T, name string, sockets ...*os.File) PairedTree {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
 	cmd.ExtraFiles = sockets
-	must(t, cmd.Start())
+	pairsMust(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	return Tree{Name: name, Pids: []int{cmd.Process.Pid}}
+	return PairedTree{Name: name, Pids: []int{cmd.Process.Pid}}
 }
 
 func file(t *testing.T, fd int, err error) *os.File {
 	t.Helper()
-	must(t, err)
+	pairsMust(t, err)
 	f := os.NewFile(uintptr(fd), "socket")
 	t.Cleanup(func() { f.Close() })
 	return f
@@ -49,7 +49,7 @@ func calling(t *testing.T, name string) (listener, client *os.File) {
 	}
 	listener, client = socket(), socket()
 	at := &unix.SockaddrUnix{Name: name}
-	must(t, errors.Join(unix.Bind(int(listener.Fd()), at), unix.Listen(int(listener.Fd()), 9), unix.Connect(int(client.Fd()), at)))
+	pairsMust(t, errors.Join(unix.Bind(int(listener.Fd()), at), unix.Listen(int(listener.Fd()), 9), unix.Connect(int(client.Fd()), at)))
 	return listener, client
 }
 
@@ -59,9 +59,9 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 		fd, _, err := unix.Accept4(int(listener.Fd()), unix.SOCK_CLOEXEC)
 		server := file(t, fd, err)
 		listener.Close()
-		must(t, errors.Join(unix.Shutdown(fd, unix.SHUT_WR), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 5000)))
-		inspect := func(server, client *os.File) (a, b End) {
-			sight := Inspect([]Tree{treeWith(t, "server", server), treeWith(t, "client", client)})
+		pairsMust(t, errors.Join(unix.Shutdown(fd, unix.SHUT_WR), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 5000)))
+		inspect := func(server, client *os.File) (a, b PairEnd) {
+			sight := InspectPairs([]PairedTree{treeWith(t, "server", server), treeWith(t, "client", client)})
 			served, err1 := sight.Ends("server")
 			called, err2 := sight.Ends("client")
 			if len(served) != 1 || len(called) != 1 {
@@ -71,20 +71,20 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 		}
 		a, b := inspect(server, client)
 		a.PeerUser = sockopt.User{UID: 33, GID: 34, Groups: []int{35, 36}}
-		made, err := Connect([]Arrived{{Ends: []End{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
-		must(t, err)
+		made, err := ConnectPairs([]ArrivedPairs{{Ends: []PairEnd{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []PairEnd{b}}})
+		pairsMust(t, err)
 		defer made[a.Inode].Close()
 		defer made[b.Inode].Close()
 		c, d := inspect(made[a.Inode], made[b.Inode])
 		c.Inode, c.Peer, d.Inode, d.Peer = a.Inode, a.Peer, b.Inode, b.Peer
-		if !reflect.DeepEqual([]End{a, b}, []End{c, d}) || string(c.Name) != name {
-			t.Errorf("the ends were\n%v\nand are\n%v", []End{a, b}, []End{c, d})
+		if !reflect.DeepEqual([]PairEnd{a, b}, []PairEnd{c, d}) || string(c.Name) != name {
+			t.Errorf("the ends were\n%v\nand are\n%v", []PairEnd{a, b}, []PairEnd{c, d})
 		}
 		got := make([]byte, 9)
 		if n, err := made[a.Inode].Read(got); string(got[:n]) != "unread" {
 			t.Errorf("the server reads %q: %v", got[:n], err)
 		}
-		if _, err := Connect([]Arrived{{Ends: []End{a}}}); err == nil {
+		if _, err := ConnectPairs([]ArrivedPairs{{Ends: []PairEnd{a}}}); err == nil {
 			t.Error("one end alone is connected")
 		}
 	}
@@ -93,11 +93,11 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 func TestAClientFreezesBeforeTheServerThatHasNotAcceptedIt(t *testing.T) {
 	app, web := calling(t, filepath.Join(t.TempDir(), "app"))
 	db, query := calling(t, filepath.Join(t.TempDir(), "db"))
-	sight := Inspect([]Tree{treeWith(t, "web", web), treeWith(t, "app", app, query), treeWith(t, "db", db)})
+	sight := InspectPairs([]PairedTree{treeWith(t, "web", web), treeWith(t, "app", app, query), treeWith(t, "db", db)})
 	if _, err := sight.Ends("app"); !errors.Is(err, engine.ErrMoment) {
 		t.Errorf("with a connection in its backlog: %v", err)
 	}
-	var o Order
+	var o FreezeOrder
 	if o.Learn(sight); !o.Staged() || !o.First("web") || o.First("app") || o.First("db") {
 		t.Errorf("the order is %+v", o)
 	}

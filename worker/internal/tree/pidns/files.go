@@ -174,8 +174,8 @@ func onlyZombies() bool {
 	})
 }
 
-// Tree is a restored tree that has not run yet.
-type Tree struct {
+// NamespacedTree is a restored tree that has not run yet.
+type NamespacedTree struct {
 	Root    int      // on this host
 	Volumes []string // where its files are on this host
 	// Before maps the tree's pids as its last host saw them to the pids that the tree itself sees, if they differed.
@@ -187,7 +187,7 @@ type Tree struct {
 }
 
 // Settle gives the tree's pid files the pids of this host. n is its namespace, or nil if it has none.
-func (t Tree) Settle(n *Namespace) (err error) {
+func (t NamespacedTree) Settle(n *Namespace) (err error) {
 	if n == nil && len(t.Before) == 0 {
 		return nil
 	}

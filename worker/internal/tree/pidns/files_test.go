@@ -44,7 +44,7 @@ func TestPidFilesGetTheHostsPidsAndOtherFilesStay(t *testing.T) {
 	}
 	files["link.pid"] = [2]string{before, before}
 
-	tree := Tree{Root: os.Getpid(), Volumes: []string{dir}, Before: map[int]int{99999999: os.Getpid()}}
+	tree := NamespacedTree{Root: os.Getpid(), Volumes: []string{dir}, Before: map[int]int{99999999: os.Getpid()}}
 	if err := tree.Settle(nil); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestSystemdIsToldTheHostsPid(t *testing.T) {
 
 func TestHelpersGetOtherPidsThanTheTree(t *testing.T) {
 	for _, pids := range [][]int{{40}, {40, 3000}, {300, 301}, {4000000}} {
-		first := Counter(pids) + 1
+		first := NamespaceCounter(pids) + 1
 		if first < 2 || slices.ContainsFunc(pids, func(pid int) bool { return first <= pid && pid < first+100 }) {
 			t.Errorf("beside %v they begin at %d", pids, first)
 		}

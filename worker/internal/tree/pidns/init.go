@@ -18,9 +18,9 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Main is the main function of `drover keeper init`, pid 1 of the namespace. counter is Plan.Counter, and copied says
+// InitMain is the main function of `drover keeper init`, pid 1 of the namespace. counter is NamespacePlan.Counter, and copied says
 // that the process was started in a new mount namespace.
-func Main(counter string, copied bool) int {
+func InitMain(counter string, copied bool) int {
 	signal.Ignore() // init's death would kill the tree; with SIGCHLD ignored, the kernel reaps the orphans
 	signal.Ignore(unix.SIGCHLD)
 	unix.Close(programFD)

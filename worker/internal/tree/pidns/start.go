@@ -26,8 +26,8 @@ import (
 // command begins the command line of an init.
 var command = []string{"drover", "keeper", "init"}
 
-// Has reports whether a process is in a pid namespace that this package has made.
-func Has(pid int) bool {
+// HasNamespace reports whether a process is in a pid namespace that this package has made.
+func HasNamespace(pid int) bool {
 	if theirs := proc.Namespace(pid, "pid"); theirs == "" || theirs == proc.Namespace(proc.ThisThread, "pid") {
 		return false
 	}
@@ -35,9 +35,9 @@ func Has(pid int) bool {
 	return proc.InnerPid(pid) != 1 && strings.HasPrefix(string(line), strings.Join(command, "\x00")+"\x00")
 }
 
-// Counter returns the initial ns_last_pid of a namespace for a tree with these pids. It is chosen so that CRIU and its
+// NamespaceCounter returns the initial ns_last_pid of a namespace for a tree with these pids. It is chosen so that CRIU and its
 // helpers take none of the tree's pids, and is never 0.
-func Counter(pids []int) int {
+func NamespaceCounter(pids []int) int {
 	const helpers, growth = 200, 5000
 	if len(pids) == 0 || slices.Min(pids) > helpers {
 		return 1
@@ -45,8 +45,8 @@ func Counter(pids []int) int {
 	return slices.Max(pids) + growth
 }
 
-// Plan describes a namespace.
-type Plan struct {
+// NamespacePlan describes a namespace.
+type NamespacePlan struct {
 	Workload string
 	Binary   string // drover's; "" is this process's
 	Cgroup   string // for the init
@@ -72,8 +72,8 @@ type Namespace struct {
 // The descriptors that an init starts with; see engine.InitRoot.
 const rootFD, usersFD, programFD, notesFD = 3, 4, 5, 6
 
-// Start makes a namespace. The caller closes it.
-func Start(p Plan) (_ *Namespace, err error) {
+// StartNamespace makes a namespace. The caller closes it.
+func StartNamespace(p NamespacePlan) (_ *Namespace, err error) {
 	defer func() { err = errs.Wrap(err, "make a pid namespace for the service") }()
 	var given []*os.File
 	defer func() { osfile.CloseAll(given) }()

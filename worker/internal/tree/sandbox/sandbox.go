@@ -18,8 +18,8 @@ import (
 // mark is a mount point in every mount namespace that systemd makes for a service.
 const mark = "/run/systemd/incoming"
 
-// Private are the directories that PrivateTmp= gives a service for itself.
-var Private = []string{"/tmp", "/var/tmp"}
+// PrivateDirs are the directories that PrivateTmp= gives a service for itself.
+var PrivateDirs = []string{"/tmp", "/var/tmp"}
 
 // Sandbox is what a process sees. The zero value is that of one without a sandbox.
 type Sandbox struct {
@@ -27,8 +27,8 @@ type Sandbox struct {
 	table mounts.Table
 }
 
-// Of returns the sandbox of a process.
-func Of(pid int) Sandbox {
+// SandboxOf returns the sandbox of a process.
+func SandboxOf(pid int) Sandbox {
 	if theirs := proc.Namespace(pid, "mnt"); theirs == "" || theirs == proc.Namespace(proc.ThisThread, "mnt") {
 		return Sandbox{}
 	}
@@ -40,10 +40,10 @@ func Of(pid int) Sandbox {
 }
 
 // FitsPlaceholder reports whether a tree with these processes can be restored into a sandbox that another host's systemd makes.
-func (s Sandbox) FitsPlaceholder(pids []int) bool {
+func (s Sandbox) FitsPlaceholder(members []int) bool {
 	shares := func(kind string) bool { return proc.Namespace(s.pid, kind) == proc.Namespace(proc.ThisThread, kind) }
-	return s.pid != 0 && inject.Supported && shares("net") && (shares("pid") || pidns.Has(s.pid)) && s.isHosts("/") &&
-		proc.InNamespace(pids, "mnt", proc.Namespace(s.pid, "mnt")) && !slices.ContainsFunc(s.table, s.losesFiles)
+	return s.pid != 0 && inject.Supported && shares("net") && (shares("pid") || pidns.HasNamespace(s.pid)) && s.isHosts("/") &&
+		proc.InNamespace(members, "mnt", proc.Namespace(s.pid, "mnt")) && !slices.ContainsFunc(s.table, s.losesFiles)
 }
 
 // isHosts reports whether a path leads to the same file as on the host.
@@ -56,7 +56,7 @@ func (s Sandbox) isHosts(path string) bool {
 // losesFiles reports whether a mount is a writable tmpfs of the service's own, whose files nothing would carry.
 func (s Sandbox) losesFiles(m *mountinfo.Info) bool {
 	top, _ := s.table.At(m.Mountpoint)
-	return m.FSType == "tmpfs" && top == m && writable(m) && m.Root == "/" && !slices.Contains(Private, m.Mountpoint) && !s.isHosts(m.Mountpoint)
+	return m.FSType == "tmpfs" && top == m && writable(m) && m.Root == "/" && !slices.Contains(PrivateDirs, m.Mountpoint) && !s.isHosts(m.Mountpoint)
 }
 
 func writable(m *mountinfo.Info) bool {
@@ -66,7 +66,7 @@ func writable(m *mountinfo.Info) bool {
 // Reach translates a path in the sandbox to a path by which the worker can open the same file.
 func (s Sandbox) Reach(path string) string { return proc.Path(s.pid, "root") + path }
 
-// HasOwn reports whether dir, which is one of Private, is a writable mount that the service does not share with the
+// HasOwn reports whether dir, which is one of PrivateDirs, is a writable mount that the service does not share with the
 // host.
 func (s Sandbox) HasOwn(dir string) bool {
 	m, ok := s.table.At(dir)
@@ -75,7 +75,7 @@ func (s Sandbox) HasOwn(dir string) bool {
 
 // Carries reports whether a path is in a directory of the service's own.
 func (s Sandbox) Carries(path string) bool {
-	return slices.ContainsFunc(Private, func(dir string) bool { return mounts.Below(dir, path) && s.HasOwn(dir) })
+	return slices.ContainsFunc(PrivateDirs, func(dir string) bool { return mounts.Below(dir, path) && s.HasOwn(dir) })
 }
 
 // MayWrite reports whether a file can be made at a path, on the mount with that id.

@@ -58,8 +58,8 @@ type entry struct {
 // compareEvery is how often a host looks whether its firewall has been opened for a workload that has arrived.
 const compareEvery = 3 * time.Second
 
-// New returns the Book of the host with that name.
-func New(here *resources.Host, host string) *Book {
+// NewBook returns the Book of the host with that name.
+func NewBook(here *resources.Host, host string) *Book {
 	return &Book{here: here, host: host, all: map[string]*entry{}}
 }
 
@@ -114,7 +114,7 @@ func (b *Book) Arrive(ctx context.Context, spec workload.Spec, described []byte,
 	if b == nil || len(described) == 0 {
 		return nil
 	}
-	former, err := firewall.ParseAccess(described)
+	former, err := firewall.parseAccess(described)
 	if err != nil {
 		return err
 	}

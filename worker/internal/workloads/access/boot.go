@@ -73,7 +73,7 @@ func Main() int {
 		err = json.Unmarshal(text, &all)
 	}
 	if err == nil {
-		err = firewall.Enforce(all)
+		err = firewall.enforce(all)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cannot close the ports of moved services:", err)

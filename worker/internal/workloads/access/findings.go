@@ -45,7 +45,7 @@ func sourceFindings(host string, s firewall.Service, a firewall.Access) (all []w
 	}
 	hosts := routes.HostRange(s.Address)
 	for _, r := range a.Doors {
-		if r.Address != s.Address || !slices.Contains(s.Published, r.Of()) || len(r.Closed.Within(firewall.ClientsIn(hosts))) == 0 {
+		if r.Address != s.Address || !slices.Contains(s.Published, r.Of()) || len(r.Closed.Within(firewall.clientsIn(hosts))) == 0 {
 			continue
 		}
 		all = append(all, refusal(host, mayDiffer(r.Of()),
@@ -64,7 +64,7 @@ func (b *Book) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]work
 		return []workerapi.Finding{warning(b.host, "upgrade drover there first, or see to it that both hosts have the same rules",
 			"the firewalls are not compared, because %s or the leader runs an older release of drover", inv.Host)}, nil
 	}
-	a, err := firewall.ParseAccess(inv.Firewall)
+	a, err := firewall.parseAccess(inv.Firewall)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (b *Book) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]work
 	}
 	all := targetFindings(inv.Spec, inv.Host, b.host, a, h.Compare(ctx, a, parseAddresses(inv.SetAddresses)))
 	if a.Truncated && (a.HasRules || h.HasRules()) {
-		all = append(all, refusal(b.host, manyPorts, "", "only the lowest %d of its ports are compared", firewall.MostPorts))
+		all = append(all, refusal(b.host, manyPorts, "", "only the lowest %d of its ports are compared", firewall.mostPorts))
 	}
 	trials, err := h.Try(ctx, a)
 	if ctx.Err() != nil {
@@ -101,12 +101,12 @@ func tried(trials []firewall.Trial) string {
 	return "; probes have passed to " + some(slices.Compact(ports))
 }
 
-// mostNamed is how many ports a text names.
-const mostNamed = 8
+// maxNamedPorts is how many ports a text names.
+const maxNamedPorts = 8
 
 func some(names []string) string {
-	if len(names) > mostNamed {
-		return strings.Join(names[:mostNamed], ", ") + ", …"
+	if len(names) > maxNamedPorts {
+		return strings.Join(names[:maxNamedPorts], ", ") + ", …"
 	}
 	return strings.Join(names, ", ")
 }
@@ -191,16 +191,16 @@ func problemsOf(spec workload.Spec, host string, differences []firewall.Differen
 		problem := reason.New(reason.ArrivalFaulty, "%s has arrived, but %s", spec.Name, o.what)
 		if len(d.ShutOut) == 0 && len(d.Unsure) > 0 {
 			problem.Text += "; drover keeps them out meanwhile"
-			problem = problem.WithCommand("%s; then %s", o.fix, accept(spec, hostDecides(host, d.Of())))
+			problem = problem.WithCommand("%s; then %s", o.fix, acceptCommand(spec, hostDecides(host, d.Of())))
 		} else {
-			problem = problem.WithCommand("%s; or, to accept that, %s", o.fix, accept(spec, mayDiffer(d.Of())))
+			problem = problem.WithCommand("%s; or, to accept that, %s", o.fix, acceptCommand(spec, mayDiffer(d.Of())))
 		}
 		all, named = append(all, problem), append(named, d.Of())
 	}
 	return all
 }
 
-func accept(spec workload.Spec, decision string) string {
+func acceptCommand(spec workload.Spec, decision string) string {
 	return spec.UpdateWith("--accept " + decision)
 }
 

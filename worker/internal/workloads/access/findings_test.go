@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	strangers = firewall.ClientsIn(netip.MustParsePrefix("192.0.2.0/24"))
-	unsure    = firewall.ClientsIn(netip.MustParsePrefix("10.0.0.0/8"))
+	strangers = firewall.clientsIn(netip.MustParsePrefix("192.0.2.0/24"))
+	unsure    = firewall.clientsIn(netip.MustParsePrefix("10.0.0.0/8"))
 	web       = firewall.Reach{Door: firewall.Door{Port: 80}, Closed: strangers, Doubtful: unsure}
 )
 

@@ -93,7 +93,7 @@ func (b *Book) Inspect(ctx context.Context, inv *workerapi.Inventory) ([]workera
 
 // SameClients fails if this host's firewall treats the ports in a tree's inventory otherwise by now.
 func (b *Book) SameClients(ctx context.Context, inv workerapi.Inventory) error {
-	then, err := firewall.ParseAccess(inv.Firewall)
+	then, err := firewall.parseAccess(inv.Firewall)
 	if b == nil || err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ import (
 
 const (
 	// reportAfter is how long a fault lasts before it is a problem of the host. A program may still be starting.
-	reportAfter = 3 * drift.Every
+	reportAfter = 3 * drift.DriftEvery
 	lookEvery   = 100 * time.Millisecond
 	// mostNamed is how many ports or jobs a fault names.
 	mostNamed = 5
@@ -60,7 +60,7 @@ func (c *Checker) Await(ctx context.Context, name string, within time.Duration) 
 	}
 }
 
-// Check returns the check for drift.Board.Watch.
+// Check returns the check for drift.DriftBoard.Watch.
 func (c *Checker) Check() func(context.Context) []reason.Reason {
 	all := map[string]*watched{}
 	return func(ctx context.Context) (problems []reason.Reason) {
@@ -93,7 +93,7 @@ func (c *Checker) look(ctx context.Context, name string, w *watched) (faults []r
 	if !r.Expected.IsDue || r.State != workload.Running { // its state tells about one that does not run
 		return nil, !r.Expected.IsDue || !r.StartDue && r.State != workload.Starting
 	}
-	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, services.askTimeout)
 	defer cancel()
 	isKnown := true
 	for _, check := range []func() ([]reason.Reason, error){

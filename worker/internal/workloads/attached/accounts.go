@@ -21,7 +21,7 @@ const usersCheck = "users"
 // Accounts returns this host's accounts.
 func (c *Controller) Accounts() *accounts.Store { return c.accounts }
 
-// WatchAccounts notes changes of this host's accounts. It is a check of drift.Board.
+// WatchAccounts notes changes of this host's accounts. It is a check of drift.DriftBoard.
 func (c *Controller) WatchAccounts(ctx context.Context) []reason.Reason {
 	if err := c.accounts.Watch(ctx); err != nil {
 		return []reason.Reason{drift.Unrepaired("the history of the accounts", err)}

@@ -36,7 +36,7 @@ func packagesOf(r records.Record, v survey, inv workerapi.Inventory) (versions m
 		}
 	}
 	use.Named = namedInSettings(slices.Concat(v.Files, r.Spec.Carried()))
-	d := dpkg.Read("")
+	d := dpkg.ReadDatabase("")
 	names, needs := packages.Needed(d, use)
 	if v.Unit == "" { // its programs come along, and stay with it
 		needs = nil
@@ -86,7 +86,7 @@ func (f *findings) addOlderPackages(inv workerapi.Inventory) {
 	if len(inv.Packages) == 0 {
 		return
 	}
-	for _, p := range packages.Older(dpkg.Read(""), inv.Packages) {
+	for _, p := range packages.Older(dpkg.ReadDatabase(""), inv.Packages) {
 		f.undecided(packagesCheck, "package:"+p.Name, f.prepare(), "the next start here would go back from %s %s to %s", p.Name, p.There, p.Here)
 		f.setCode(errs.Unprepared)
 	}
@@ -97,7 +97,7 @@ func (f *findings) addLackingPackages(needs []packages.Need) {
 	if len(needs) == 0 {
 		return
 	}
-	d := dpkg.Read("")
+	d := dpkg.ReadDatabase("")
 	for _, n := range needs {
 		if d.Packages[n.Name].Installed || isFile(n.Path) || len(d.Packages) == 0 {
 			continue

@@ -11,7 +11,7 @@ import (
 
 // readProject adds the files of the compose project to which r's container belongs, if any.
 func (s *service) readProject(ctx context.Context, r records.Record) error {
-	f, err := drivers.For(r.Spec).Inspector.ProjectFiles(ctx, r)
+	f, err := drivers.Driver(r.Spec).Inspector.ProjectFiles(ctx, r)
 	s.project = f.Project
 	s.program.Project = startfiles.Project{Definitions: f.Definitions, Files: slices.Concat(f.Settings, f.Sources), Mounted: f.Mounted, Volumes: f.Volumes}
 	return err

@@ -22,7 +22,7 @@ const (
 	// surveyEvery is how often a protected workload is searched for new jobs, which need a gate before the next boot.
 	surveyEvery = time.Minute
 	// reportAfter is how long a failure lasts before it is a problem. systemd does not answer while it restarts.
-	reportAfter = 2 * drift.Every
+	reportAfter = 2 * drift.DriftEvery
 	stepTimeout = 30 * time.Second
 )
 

@@ -34,7 +34,7 @@ type Capturer struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
@@ -65,7 +65,7 @@ func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (recor
 	if !r.Spec.IsContainer() || r.State != workload.Running {
 		return r, nil
 	}
-	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
+	if err := drivers.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return r, err
 	}
 	return r, ca.Here.Store.Put(r)
@@ -74,7 +74,7 @@ func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (recor
 // subject collects what package snapshot needs to capture r's tree. besides are directories that it must not copy.
 func (ca *Capturer) subject(ctx context.Context, r records.Record, besides ...string) snapshot.Subject {
 	s := snapshot.Subject{
-		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
+		Host: ca.Here, Driver: drivers.Driver(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
 		Attached: ca.Attached.SaverOf(r).Save,
 		Firewall: ca.Access.Saver(r),
 		Servers:  func() []workerapi.LocalServer { return ca.Servers.Of(r.Spec.Name) },

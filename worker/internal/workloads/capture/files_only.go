@@ -48,7 +48,7 @@ func (ca *Capturer) recentRefusal(r records.Record) string {
 func (ca *Capturer) whyFilesOnly(ctx context.Context, r records.Record) (string, error) {
 	if r.Spec.IsContainer() {
 		status := workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}
-		report, err := drivers.For(r.Spec).Inspector.Examine(ctx, status)
+		report, err := drivers.Driver(r.Spec).Inspector.Examine(ctx, status)
 		if err != nil || report == nil {
 			return "", err
 		}

@@ -47,7 +47,7 @@ func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bo
 
 // withNamedVolumes is withFound for a container, whose manager knows its directories.
 func withNamedVolumes(ctx context.Context, r records.Record) (records.Record, error) {
-	report, err := drivers.For(r.Spec).Inspector.Examine(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	report, err := drivers.Driver(r.Spec).Inspector.Examine(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
 	if err != nil {
 		return r, errs.New(errs.Failed, "list its volumes: %w", err) // no checkpoint is taken without them
 	}

@@ -52,8 +52,8 @@ func (du *Dumper) Options(ctx context.Context, r records.Record) (engine.Options
 		opts = treestate.WithSafe(inspected)
 	}
 	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && du.mayHideFilter(ctx, r)
-	external, err := drivers.For(r.Spec).Source.External(ctx, du.Here, r)
-	opts.External = treestate.Merge(opts.External, external)
+	external, err := drivers.Driver(r.Spec).Source.External(ctx, du.Here, r)
+	opts.External = treestate.MergeExternal(opts.External, external)
 	return opts, err
 }
 
@@ -63,7 +63,7 @@ func (du *Dumper) Engine(k *keeper.Client, r records.Record) engine.Engine {
 	if du.Frozen != nil {
 		check = func(t engine.Tree) error { return du.Frozen(r.Spec, t, r.Role == migration.Source) }
 	}
-	return drivers.For(r.Spec).DumpEngine(du.Here, r, k, check)
+	return drivers.Driver(r.Spec).DumpEngine(du.Here, r, k, check)
 }
 
 // RecordNetworkLock notes in r the network lock of a dump that left the tree stopped, and removes the lock of any
@@ -99,9 +99,9 @@ func (du *Dumper) UnlockDead(ctx context.Context, k *keeper.Client, r records.Re
 // ShutGate holds back new connections to r's tree, so that none is half open at the freeze. stays says that the tree's
 // address does not move with it. If that fails, the tree is dumped without a gate, which most trees do not need.
 func (du *Dumper) ShutGate(r records.Record, stays bool, b inflight.Bridged) *inflight.Gate {
-	netns := drivers.For(r.Spec).Inspector.NetNS(du.Here, r)
+	netns := drivers.Driver(r.Spec).Inspector.NetNS(du.Here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
-	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
+	g, err := inflight.ShutGate(inflight.GatedTree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
 	if err != nil {
 		du.Log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
 	}

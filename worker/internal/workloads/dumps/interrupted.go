@@ -44,7 +44,7 @@ func (du *Dumper) Undo(ctx context.Context, e *registry.Entry, then func(undone 
 // retryUndo retries for Undo until it succeeds or the tree exits.
 func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(undone bool)) {
 	for {
-		if !wait.Sleep(du.Registry.Context(), registry.RetryEvery) { // there is no event to wait for
+		if !wait.Sleep(du.Registry.Context(), registry.retryEvery) { // there is no event to wait for
 			return
 		}
 		unlock, err := e.Lock(du.Registry.Context())

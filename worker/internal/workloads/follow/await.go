@@ -51,13 +51,13 @@ func (fo *Follower) AwaitSteady(ctx context.Context, e *registry.Entry, was *rec
 		return st
 	}
 	r, exit, watched := e.Record(), e.Exited(), time.Now()
-	for !ClosedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
+	for !closedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
 		if took := time.Since(watched); took > steadyWithin || took > steadyAfter && !isWorking(r) {
 			break
 		}
 	}
 	if resources.GonePid(r.Pid) {
-		ClosedWithin(ctx, exit, recordWithin)
+		closedWithin(ctx, exit, recordWithin)
 	}
 	return e.Status()
 }
@@ -84,11 +84,11 @@ func (fo *Follower) AfterGrace(ctx context.Context, e *registry.Entry, st worklo
 
 // endsAtOnce reports whether a new tree ends within startGrace. exit is closed once its end is recorded.
 func endsAtOnce(ctx context.Context, st workload.Status, exit <-chan struct{}) bool {
-	return st.State == workload.Running && (ClosedWithin(ctx, exit, startGrace) || resources.GonePid(st.Pid) && ClosedWithin(ctx, exit, recordWithin))
+	return st.State == workload.Running && (closedWithin(ctx, exit, startGrace) || resources.GonePid(st.Pid) && closedWithin(ctx, exit, recordWithin))
 }
 
-// ClosedWithin reports whether c was closed in time.
-func ClosedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+// closedWithin reports whether c was closed in time.
+func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -37,7 +37,7 @@ func (fo *Follower) FreeResources(ctx context.Context, r records.Record) error {
 
 // Destroy kills r's tree and removes what it has on this host. fate says what becomes of its files. The record stays.
 func (fo *Follower) Destroy(ctx context.Context, r records.Record, fate resources.Fate) error {
-	return drivers.For(r.Spec).Lifecycle.Remove(ctx, fo.Here, r, fate)
+	return drivers.Driver(r.Spec).Lifecycle.Remove(ctx, fo.Here, r, fate)
 }
 
 // Forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds
@@ -71,7 +71,7 @@ func (fo *Follower) ForgetSuperseded(ctx context.Context, e *registry.Entry, r r
 	if err := fo.Here.SetRootAside(r); err != nil {
 		return err
 	}
-	if err := resources.OutdatedOn(fo.Here).Outlive(r); err != nil { // services.Controller.GuardData repeats it
+	if err := resources.OutdatedOn(fo.Here).Outlive(r); err != nil { // services.managerController.GuardData repeats it
 		fo.Log.Error("an outdated copy is still in its path", "workload", e.Name, "error", err)
 	}
 	return fo.Forget(ctx, e, r, resources.DropOutput)

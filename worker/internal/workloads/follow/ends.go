@@ -21,7 +21,7 @@ var shuttingDown = supervisor.ShuttingDown
 // NoteEnd notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed.
 // inRollback is restart.TreeEnded.InRollback.
 func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.State, inRollback bool) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), services.AskTimeout) // a shutdown ends the worker and the tree at once
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), services.askTimeout) // a shutdown ends the worker and the tree at once
 	defer cancel()
 	if r.Exited = s.At; s.At.IsZero() {
 		r.Exited = time.Now().UTC()
@@ -45,7 +45,7 @@ func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.Sta
 			event.PinExpired = restart.Is(r.Service.EndBoot() == nil)
 		case restart.AskManager:
 			var status *restart.ManagerStatus
-			if now, err := services.StatusAfterExit(ctx, *r); err == nil {
+			if now, err := services.statusAfterExit(ctx, *r); err == nil {
 				status = managerStatus(now)
 			}
 			event.Manager = restart.Is(status)

@@ -31,8 +31,8 @@ type Follower struct {
 	Log      *slog.Logger
 	Registry *registry.Registry
 	Keepers  *keepers.Keepers
-	Services *services.Controller
-	Projects *projects.Controller
+	Services *services.managerController
+	Projects *projects.projectController
 
 	// Leased reports whether this host enforces a failover lease of the workload.
 	Leased func(name string) bool
@@ -163,7 +163,7 @@ func (fo *Follower) Supervise(e *registry.Entry) {
 			if err == nil || ctx.Err() != nil {
 				return
 			}
-			if errors.Is(err, services.ErrStopping) {
+			if errors.Is(err, services.errStopping) {
 				wait.Sleep(ctx, pollEvery)
 				continue
 			}
@@ -171,7 +171,7 @@ func (fo *Follower) Supervise(e *registry.Entry) {
 				said = text
 				fo.Log.Error("cannot give a service back to its manager yet; retrying", "workload", e.Name, "error", err, "next", errs.NextOf(err))
 			}
-			if !wait.Sleep(ctx, registry.RetryEvery) { // there is no event to wait for
+			if !wait.Sleep(ctx, registry.retryEvery) { // there is no event to wait for
 				return
 			}
 		}

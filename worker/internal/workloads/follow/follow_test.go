@@ -21,9 +21,9 @@ func TestAServiceThatWasGivenUpIsNotRearmed(t *testing.T) {
 				t.Fatal(err)
 			}
 			here := &resources.Host{Store: store, Drill: true} // waits for no next tree
-			reg := registry.New(here)
+			reg := registry.newRegistry(here)
 			defer reg.Close()
-			fo := &Follower{Here: here, Log: slog.New(slog.DiscardHandler), Registry: reg, Services: &services.Controller{Here: here, Registry: reg}}
+			fo := &Follower{Here: here, Log: slog.New(slog.DiscardHandler), Registry: reg, Services: &services.managerController{Here: here, Registry: reg}}
 
 			// Its pin has expired, so rearming only takes the mark away.
 			r := records.Record{Spec: workload.Spec{Name: "db"}, State: workload.Lost}

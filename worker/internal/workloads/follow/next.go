@@ -114,7 +114,7 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 	}
 	boots := false
 	if r.Service.Name != "" {
-		asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
+		asking, cancel := context.WithTimeout(ctx, services.askTimeout)
 		defer cancel()
 		now, err := r.Service.Now(asking)
 		if err != nil {
@@ -123,7 +123,7 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 		if now, err = fo.pinReplacement(ctx, &r, now); err != nil {
 			return err
 		}
-		asking, cancel = context.WithTimeout(ctx, services.AskTimeout)
+		asking, cancel = context.WithTimeout(ctx, services.askTimeout)
 		defer cancel()
 		boots = fo.Projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
@@ -139,7 +139,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 	if w.awaitsAddresses(r) || !w.signOfStart(r) && !runs {
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	asking, cancel := context.WithTimeout(ctx, services.askTimeout)
 	defer cancel()
 	if w.now, err = r.Service.Now(asking); err != nil {
 		return err
@@ -246,7 +246,7 @@ func (fo *Follower) attachNext(ctx context.Context, e *registry.Entry, old recor
 		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
 	}
 	r.Place.Foreign = old.Place.Foreign
-	if err := drivers.For(r.Spec).Lifecycle.Again(ctx, fo.Here, &r, &u); err != nil {
+	if err := drivers.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, &r, &u); err != nil {
 		return err
 	}
 	u.Keep()
@@ -263,7 +263,7 @@ func (fo *Follower) StartCommandLocked(ctx context.Context, e *registry.Entry, o
 	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
 	err := fo.ReplaceTreeLocked(ctx, e, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
 		defer func() { r.Restoring = nil }()
-		return drivers.For(r.Spec).Lifecycle.Again(ctx, fo.Here, r, u)
+		return drivers.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, r, u)
 	})
 	if err == nil {
 		fo.Log.Info("workload started again", "workload", e.Name, "pid", e.Record().Pid)

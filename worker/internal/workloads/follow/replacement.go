@@ -22,7 +22,7 @@ func (fo *Follower) pinReplacement(ctx context.Context, r *records.Record, now s
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	if drivers.For(r.Spec).Guard.Renew(ctx, fo.Here, &next); next.Service.Name == was.Name {
+	if drivers.Driver(r.Spec).Guard.Renew(ctx, fo.Here, &next); next.Service.Name == was.Name {
 		return now, nil
 	}
 	now, err := next.Service.Now(ctx)

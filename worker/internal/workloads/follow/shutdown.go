@@ -28,7 +28,7 @@ func (fo *Follower) OutlastLeased(ctx context.Context) {
 	leased := slices.DeleteFunc(fo.Here.Store.All(), func(r records.Record) bool {
 		return r.State != workload.Running || r.Boot != fo.Registry.Boot || !fo.Leased(r.Spec.Name)
 	})
-	asking, stop := context.WithTimeout(ctx, services.AskTimeout)
+	asking, stop := context.WithTimeout(ctx, services.askTimeout)
 	defer stop()
 	if len(leased) == 0 || !shuttingDown(asking) {
 		return
@@ -36,9 +36,9 @@ func (fo *Follower) OutlastLeased(ctx context.Context) {
 	var trees sync.WaitGroup
 	for _, r := range leased {
 		trees.Go(func() {
-			over := func() bool { return !signals.RootLives(r) || cgroup.Group(r.Place.Cgroup).Frozen() }
+			over := func() bool { return !signals.rootLives(r) || cgroup.Group(r.Place.Cgroup).Frozen() }
 			if r.Service.Name == "" { // systemd would tell it only after the worker's end
-				if _, err := signals.StopProgram(ctx, r, unix.SIGTERM, over); err != nil {
+				if _, err := signals.stopProgram(ctx, r, unix.SIGTERM, over); err != nil {
 					fo.Log.Warn("cannot tell a workload that its host shuts down", "workload", r.Spec.Name, "error", err)
 				}
 			}

@@ -32,7 +32,7 @@ func TooOld(ctx context.Context, here *resources.Host, all []records.Record) (na
 	return names, unknown
 }
 
-// AgeCheck returns the check for drift.Board.Watch that reports the workloads of TooOld.
+// AgeCheck returns the check for drift.DriftBoard.Watch that reports the workloads of TooOld.
 func (ks *Keepers) AgeCheck() func(context.Context) []reason.Reason {
 	capable := map[string]bool{} // a keeper is never replaced by an older one, so these need not be asked again
 	return func(ctx context.Context) []reason.Reason {

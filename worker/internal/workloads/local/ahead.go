@@ -41,14 +41,14 @@ func (c *Controller) offerAt(ctx context.Context, at string, besides []string) (
 		return Offer{}, nil, err
 	}
 	item, has := c.inventory.Item(at, except)
-	if !has || !MayGoAhead(at) {
+	if !has || !mayGoAhead(at) {
 		return Offer{}, nil, errs.New(errs.NotFound, "%.200q is none of the files that %s passes on", at, c.host)
 	}
 	return Offer{Item: item, Claim: used}, s, nil
 }
 
-// MayGoAhead reports whether a path is of a kind that can be sent ahead.
-func MayGoAhead(at string) bool {
+// mayGoAhead reports whether a path is of a kind that can be sent ahead.
+func mayGoAhead(at string) bool {
 	class := inventory.ClassOf(at)
 	return inventory.ItemOf(at) != "" && !inventory.IsGrant(at) && class != inventory.Identity && class != inventory.Bound && class != inventory.Scratch
 }
@@ -56,7 +56,7 @@ func MayGoAhead(at string) bool {
 // mayAdd fails unless this host can take an offer that is sent ahead.
 func (t *target) mayAdd(o Offer) error {
 	at := string(o.Path)
-	if !MayGoAhead(at) || t.untouchable.Covers(at) {
+	if !mayGoAhead(at) || t.untouchable.Covers(at) {
 		return errs.New(errs.Refused, "%s keeps its own %.200q", t.c.host, at).WithNext("name only the services that do without it")
 	}
 	return fstab.Check(t.c.root + at)
@@ -78,7 +78,7 @@ func (c *Controller) SendAhead(ctx context.Context, at string, besides []string,
 	shipped, _ := c.inventory.Conffiles()
 	offers[0].Shipped = o.among(shipped)
 	sorter.describe(offers)
-	if err := json.NewEncoder(out).Encode(Outline{Host: c.host, Time: time.Now().UTC(), Offers: offers, Names: install.ReadNames(c.root)}); err != nil {
+	if err := json.NewEncoder(out).Encode(Outline{Host: c.host, Time: time.Now().UTC(), Offers: offers, Names: install.readNames(c.root)}); err != nil {
 		return err
 	}
 	picker, sender := c.newSender(records.Record{}, nil), files.NewSender(c.here.Log)
@@ -96,7 +96,7 @@ func (c *Controller) ReceiveAhead(ctx context.Context, stream io.Reader) (err er
 	if err != nil {
 		return err
 	}
-	outline, err := ParseOutline(text)
+	outline, err := parseOutline(text)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (c *Controller) ReceiveAhead(ctx context.Context, stream io.Reader) (err er
 		if err := cmp.Or(t.mayAdd(o), c.checkRoom(o.Bytes)); err != nil {
 			return err
 		}
-		a.accept(o, verdict{outcome: take, mode: install.Add})
+		a.accept(o, verdict{outcome: take, mode: install.add})
 	}
 	defer func() { err = cmp.Or(err, c.endRestore(context.WithoutCancel(ctx), aheadName, err == nil)) }()
 	if err := a.begin(r, outline); err != nil {

@@ -39,7 +39,7 @@ func TestNeitherAHostsIdentityNorALoginIsSentAhead(t *testing.T) {
 		"/etc/systemd/system/multi-user.target.wants/a.service": false, "/etc/systemd/system": false, "/etc": false, "/": false,
 		"/etc/hostname": false, "/run/a": false, "/tmp/a": false, "/root/.ssh/authorized_keys": false, "/etc/sudoers.d/a": false,
 	} {
-		if MayGoAhead(at) != want {
+		if mayGoAhead(at) != want {
 			t.Errorf("MayGoAhead(%s) is not %t", at, want)
 		}
 	}

@@ -32,7 +32,7 @@ type Arrival struct {
 	target *target
 	merge  install.Merge
 
-	parts map[inventory.Path]install.Part
+	parts map[inventory.Path]install.installPart
 	paths inventory.Paths // of parts
 	// fresh are the parts that have not been compared as a whole yet, and touched the paths that the last pass has changed.
 	fresh   []inventory.Path
@@ -52,9 +52,9 @@ func (c *Controller) copyOf(name string) string { return filepath.Join(c.dir(), 
 
 func (c *Controller) newArrival(t *target, o Outline) *Arrival {
 	return &Arrival{
-		began: time.Now(), since: t.since, c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.Part{}, sums: map[inventory.Path][]string{},
+		began: time.Now(), since: t.since, c: c, name: t.spec.Name, target: t, adjustments: t.wanted(o), parts: map[inventory.Path]install.installPart{}, sums: map[inventory.Path][]string{},
 		merge: install.Merge{
-			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.OwnersFor(o.Names, install.ReadNames(c.root)),
+			Copy: c.copyOf(t.spec.Name), Root: c.root, Packages: c.inventory.Packages(), Owners: install.ownersFor(o.Names, install.readNames(c.root)),
 			Untouchable: t.untouchable, IsMountPoint: c.here.IsMountPoint, IsReplacement: t.isReplacement,
 		},
 	}
@@ -69,10 +69,10 @@ func (a *Arrival) accept(o Offer, v verdict) {
 		return
 	}
 	since := a.began
-	if v.mode != install.Exact && !o.IsTaken && !a.since.IsZero() && a.since.Before(since) {
+	if v.mode != install.exact && !o.IsTaken && !a.since.IsZero() && a.since.Before(since) {
 		since = a.since
 	}
-	a.parts[o.Path] = install.Part{
+	a.parts[o.Path] = install.installPart{
 		Path: string(o.Path), Mode: v.mode, IsKnown: v.isKnown, IsTaken: o.IsTaken, EditsSince: since, Patches: o.Patches,
 		Except: inventory.PathsOf(o.Except...), Shipped: inventory.PathsOf(o.Shipped...), Removed: inventory.PathsOf(o.Removed...),
 	}
@@ -119,12 +119,12 @@ func (c *Controller) Receive(ctx context.Context, id migration.ID, inv workerapi
 }
 
 func (c *Controller) receive(ctx context.Context, id migration.ID, inv workerapi.Inventory, text []byte) (reply answer, _ error) {
-	outline, err := ParseOutline(text)
+	outline, err := parseOutline(text)
 	if err != nil {
 		return reply, err
 	}
 	r := c.here.Store.Get(inv.Spec.Name)
-	if r.State != records.Reserved || r.Migration != id || !Applies(r.Spec) {
+	if r.State != records.Reserved || r.Migration != id || !applies(r.Spec) {
 		return reply, errs.New(errs.Conflict, "migration %s has no place for local files of service %s here", id, inv.Spec.Name)
 	}
 	t, err := c.targetFor(ctx, r.Spec, outline.Host, memberNames(inv), linkPaths(inv.Links))
@@ -217,7 +217,7 @@ func (a *Arrival) Install(ctx context.Context) error {
 }
 
 // plan compares the parts that are fresh, and the touched paths of the others.
-func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
+func (a *Arrival) plan(ctx context.Context) (plan install.installPlan, _ error) {
 	only := map[inventory.Path][]string{}
 	for _, at := range slices.Compact(slices.Sorted(slices.Values(a.touched))) {
 		if part := inventory.Path(a.paths.Covering(at)); part != "" {
@@ -233,7 +233,7 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 		if err := a.merge.Plan(ctx, &plan, a.parts[p], only[p]); err != nil {
 			return plan, err
 		}
-		if len(plan.Kept) > kept && a.parts[p].Mode == install.Match {
+		if len(plan.Kept) > kept && a.parts[p].Mode == install.match {
 			return plan, a.target.conflictAt(plan.Kept[kept], p, "")
 		}
 		if len(plan.Kept) > kept {
@@ -246,8 +246,8 @@ func (a *Arrival) plan(ctx context.Context) (plan install.Plan, _ error) {
 	return plan, nil
 }
 
-func (c *Controller) journal() install.Journal {
-	return install.Journal{Dir: filepath.Join(c.dir(), "journal"), Root: c.root, IsMountPoint: c.here.IsMountPoint}
+func (c *Controller) journal() install.installJournal {
+	return install.installJournal{Dir: filepath.Join(c.dir(), "journal"), Root: c.root, IsMountPoint: c.here.IsMountPoint}
 }
 
 // Sync flushes the local files that have arrived to the disks.

@@ -18,8 +18,8 @@ import (
 	"drover/worker/internal/host/dpkg"
 )
 
-// Check is the value of Finding.Check for local files.
-const Check = "local files"
+// check is the value of Finding.Check for local files.
+const check = "local files"
 
 // comingFiles says which files a target has once a workload's have come along.
 type comingFiles struct {
@@ -49,7 +49,7 @@ func (c comingFiles) has(file string) bool {
 // those that the inventory demands. comes reports whether a path will be as on the source.
 func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (found []workerapi.Finding, comes func(file string) bool, _ error) {
 	var coming comingFiles
-	outline, err := ParseOutline(inv.Local)
+	outline, err := parseOutline(inv.Local)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -91,7 +91,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 		found = append(found, refused(host, refusal))
 	}
 	if len(taken) > 0 {
-		found = append(found, workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.Go, Detail: describeTaken(taken, bytes)})
+		found = append(found, workerapi.Finding{Check: check, Host: host, Verdict: workerapi.Go, Detail: describeTaken(taken, bytes)})
 	}
 	if coming.open, coming.packages = inventory.PathsOf(outline.Open...), c.inventory.Packages(); !spec.Traits().OwnRoot {
 		inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !f.Append && !f.Bound && coming.replacesOpen(f.Path) })
@@ -104,7 +104,7 @@ func (c *Controller) WithoutComing(ctx context.Context, inv workerapi.Inventory)
 	if c == nil || len(inv.Local) == 0 {
 		return inv, nil
 	}
-	outline, err := ParseOutline(inv.Local)
+	outline, err := parseOutline(inv.Local)
 	open := inventory.PathsOf(outline.Open...)
 	if err == nil && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return (f.Program || f.Lent) && open.Has(f.Path) }) {
 		_, _, err = c.CheckTarget(ctx, c.host, &inv)
@@ -130,7 +130,7 @@ func needsDecision(host, at string, why error) workerapi.Finding {
 
 // refused refuses only moves.
 func refused(host string, why error) workerapi.Finding {
-	return workerapi.Finding{Check: Check, Host: host, Verdict: workerapi.NoGo, Detail: why.Error(), Mend: errs.NextOf(why), InPoints: true}
+	return workerapi.Finding{Check: check, Host: host, Verdict: workerapi.NoGo, Detail: why.Error(), Mend: errs.NextOf(why), InPoints: true}
 }
 
 // checkSandbox refuses a live move of a hardened unit whose sandbox needs files that are yet to come: it is made first.
@@ -140,14 +140,14 @@ func checkSandbox(host string, inv workerapi.Inventory, coming comingFiles) []wo
 		return nil
 	}
 	return []workerapi.Finding{{
-		Check: Check, Host: host, Verdict: workerapi.NoGo, InPoints: true, Live: true, Code: errs.Unprepared,
+		Check: check, Host: host, Verdict: workerapi.NoGo, InPoints: true, Live: true, Code: errs.Unprepared,
 		Detail: fmt.Sprintf("the sandbox of %s needs %s, which this host lacks", inv.Unit, some(missing)), Mend: "run `drover prepare " + host + "`",
 	}}
 }
 
 func (c *comingFiles) add(o Offer, v verdict) {
 	c.present.Add(string(o.Path))
-	if v.outcome != take || v.mode != install.Add {
+	if v.outcome != take || v.mode != install.add {
 		c.equal.Add(string(o.Path))
 	}
 	for _, p := range o.Except {

@@ -47,7 +47,7 @@ const (
 // verdict is a target's decision about an offer.
 type verdict struct {
 	outcome outcome
-	mode    install.Mode
+	mode    install.installMode
 	// isKnown says that what the target has is an earlier version of the offer.
 	isKnown bool
 }
@@ -65,7 +65,7 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 	case h.isVolume, h.user != "" && !isAsked:
 		return verdict{outcome: decline}
 	case o.IsGone && isEarlier && h.user == "":
-		return verdict{take, install.Exact, true}
+		return verdict{take, install.exact, true}
 	case o.IsGone:
 		return verdict{outcome: decline}
 	case o.Sum == h.sum && !h.hasRemoved && (h.exists || !o.IsDir || !isAsked):
@@ -80,19 +80,19 @@ func decide(o Offer, h holding, isReplacement bool) verdict {
 		// The patch would undo an upgrade, or change a package for the target's own services.
 		return verdict{outcome: conflict}
 	case isEarlier && h.user == "":
-		return verdict{take, install.Exact, true}
+		return verdict{take, install.exact, true}
 	case o.IsTaken, h.user == "" && (isReplacement || o.Claim == owned || h.isMergedFrom(o)):
 		return verdict{outcome: take, mode: prevailing(o)}
 	case h.user == "" && h.isUntouched && h.isAncestorOf(o): // its sum was that of other parts, such as without a new volume
-		return verdict{outcome: take, mode: install.Replace}
+		return verdict{outcome: take, mode: install.replace}
 	case !h.exists, !h.hasRemoved && len(h.clashes()) == 0 && o.Sum != "":
-		return verdict{outcome: take, mode: install.Add}
+		return verdict{outcome: take, mode: install.add}
 	case !isAsked && (o.Class == inventory.Scratch || o.IsPackages || o.IsGenerated && h.isGenerated || inventory.IsPackageArea(string(o.Path))):
-		return verdict{outcome: take, mode: install.Add} // each host has its own settings and state of other software
+		return verdict{outcome: take, mode: install.add} // each host has its own settings and state of other software
 	case isAsked && h.user == "" && h.isGenerated:
-		return verdict{outcome: take, mode: install.Replace}
+		return verdict{outcome: take, mode: install.replace}
 	case o.Digests == nil && o.Shape == h.shape && !h.hasRemoved: // its sum has its times, so only the copy can tell
-		return verdict{outcome: take, mode: install.Match}
+		return verdict{outcome: take, mode: install.match}
 	}
 	return verdict{outcome: conflict}
 }
@@ -113,13 +113,13 @@ func (h holding) isAncestorOf(o Offer) bool {
 }
 
 // prevailing returns the mode in which an offer replaces the target's files.
-func prevailing(o Offer) install.Mode {
+func prevailing(o Offer) install.installMode {
 	isAmongPackages := inventory.IsPackageArea(string(o.Path))
 	switch {
 	case o.Claim == owned && !isAmongPackages:
-		return install.Exact
+		return install.exact
 	case o.Claim == unclaimed && !o.IsTaken && isAmongPackages: // what both hosts have there is made by their packages
-		return install.Add
+		return install.add
 	}
-	return install.Replace
+	return install.replace
 }

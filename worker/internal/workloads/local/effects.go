@@ -23,12 +23,12 @@ var derived = []struct {
 var unitDirs = inventory.PathsOf("/etc/systemd/system", "/etc/systemd/system.control", "/usr/lib/systemd/system", "/usr/local/lib/systemd/system")
 
 // tellHost makes changed files take effect, where the host would not read them by itself.
-func (c *Controller) tellHost(ctx context.Context, changes []install.Change) error {
+func (c *Controller) tellHost(ctx context.Context, changes []install.installChange) error {
 	if c.root != "" {
 		return nil
 	}
 	for _, d := range derived {
-		isSource := func(ch install.Change) bool {
+		isSource := func(ch install.installChange) bool {
 			at := string(ch.Path)
 			return d.from.Covers(at) && (!strings.HasPrefix(at, "/usr/local/lib/") || strings.Contains(at, ".so"))
 		}
@@ -39,7 +39,7 @@ func (c *Controller) tellHost(ctx context.Context, changes []install.Change) err
 			c.here.Log.Warn("a cache may lack files that have come with a workload", "command", d.command, "error", err, "output", string(said))
 		}
 	}
-	if !supervisor.Booted() || !slices.ContainsFunc(changes, func(ch install.Change) bool { return unitDirs.Covers(string(ch.Path)) }) {
+	if !supervisor.Booted() || !slices.ContainsFunc(changes, func(ch install.installChange) bool { return unitDirs.Covers(string(ch.Path)) }) {
 		return nil
 	}
 	units, err := supervisor.OpenUnits(ctx)

@@ -21,7 +21,7 @@ import (
 var mayBind = append([]byte{1, 0, 0, 2, 0, 4}, make([]byte, 14)...)
 
 // installNode makes a package whose files have a text.
-func (h *host) installNode(text string) {
+func (h *localHost) installNode(text string) {
 	h.write("/usr/bin/node", text, "/usr/share/node/page", text, "/var/lib/dpkg/status", "Package: node\nStatus: install ok installed\n")
 	h.must(os.Chmod(h.root+"/usr/bin/node", 0o755))
 	h.must(os.MkdirAll(h.root+"/var/lib/node", 0o755))
@@ -32,7 +32,7 @@ func (h *host) installNode(text string) {
 func TestAttributesOfPackagesFilesMoveWithoutTheirContent(t *testing.T) {
 	old, fresh := twoHosts(t)
 	busy := newHost(t, "busy")
-	for h, version := range map[*host]string{old: "1", fresh: "2", busy: "2"} {
+	for h, version := range map[*localHost]string{old: "1", fresh: "2", busy: "2"} {
 		h.installNode(version)
 	}
 	old.must(unix.Setxattr(old.root+"/usr/bin/node", "security.capability", mayBind, 0))
@@ -40,7 +40,7 @@ func TestAttributesOfPackagesFilesMoveWithoutTheirContent(t *testing.T) {
 	old.must(os.Chown(old.root+"/var/lib/node", 33, 33))
 	old.run("web")
 	busy.run("db")
-	attributes := func(h *host) (all string) {
+	attributes := func(h *localHost) (all string) {
 		for _, at := range []string{"/usr/bin/node", "/usr/share/node/page", "/var/lib/node"} {
 			var st unix.Stat_t
 			h.must(unix.Lstat(h.root+at, &st))
@@ -124,7 +124,7 @@ func TestNamesInTheHostsFileMoveByEntry(t *testing.T) {
 }
 
 // installRecordedNode is installNode with the sums of its files.
-func (h *host) installRecordedNode(text string) {
+func (h *localHost) installRecordedNode(text string) {
 	h.installNode(text)
 	h.write("/var/lib/dpkg/info/node.md5sums", fmt.Sprintf("%[1]x  usr/bin/node\n%[1]x  usr/share/node/page\n", md5.Sum([]byte(text))))
 }
@@ -271,10 +271,10 @@ func patchedProgramMoves(t *testing.T, rebuilt string) {
 func TestAChosenAlternativeGoesToAReplacementAndElsewhereNeedsADecision(t *testing.T) {
 	old, fresh := twoHosts(t)
 	busy := newHost(t, "busy")
-	alternatives := func(h *host, words ...string) {
+	alternatives := func(h *localHost, words ...string) {
 		h.must(exec.Command("/usr/bin/update-alternatives", append([]string{"--root", h.root}, words...)...).Run())
 	}
-	for _, h := range []*host{old, fresh, busy} {
+	for _, h := range []*localHost{old, fresh, busy} {
 		for _, version := range []string{"7", "8"} {
 			h.write("/usr/bin/php"+version, version)
 			alternatives(h, "--install", "/usr/bin/php", "php", "/usr/bin/php"+version, version)
@@ -294,7 +294,7 @@ func TestAChosenAlternativeGoesToAReplacementAndElsewhereNeedsADecision(t *testi
 
 func TestAChangeThatKeepsSizesAndTimesComesAlongInALargeItem(t *testing.T) {
 	old, fresh := twoHosts(t)
-	deploy := func(h *host, version string) {
+	deploy := func(h *localHost, version string) {
 		h.awaitLaterTimes()
 		h.write("/opt/app/version", version)
 		h.must(os.Chtimes(h.root+"/opt/app/version", time.Time{}, time.Unix(1, 0)))

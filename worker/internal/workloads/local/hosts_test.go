@@ -31,16 +31,16 @@ type failer interface {
 	Cleanup(func())
 }
 
-// host is a Controller whose files are in a directory.
-type host struct {
+// localHost is a Controller whose files are in a directory.
+type localHost struct {
 	*Controller
 	t         failer
 	unmanaged []workerapi.Service
 }
 
-func newHost(t failer, name string) *host {
+func newHost(t failer, name string) *localHost {
 	dir, err := os.MkdirTemp("", "local")
-	h := &host{t: t}
+	h := &localHost{t: t}
 	h.must(err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	store, err := records.OpenStore(dir + "/state")
@@ -53,7 +53,7 @@ func newHost(t failer, name string) *host {
 }
 
 // restart makes a new Controller on the same files.
-func (h *host) restart() {
+func (h *localHost) restart() {
 	c := New(h.host, h.here, func(context.Context) ([]workerapi.Service, error) { return h.unmanaged, nil })
 	c.root, c.servicesLast = h.root, 0
 	h.must(c.Load())
@@ -61,7 +61,7 @@ func (h *host) restart() {
 	h.Controller = c
 }
 
-func (h *host) must(err error) {
+func (h *localHost) must(err error) {
 	h.t.Helper()
 	if err != nil {
 		h.t.Fatalf("%v", err)
@@ -69,7 +69,7 @@ func (h *host) must(err error) {
 }
 
 // write takes pairs of a path and its text.
-func (h *host) write(pairs ...string) {
+func (h *localHost) write(pairs ...string) {
 	h.t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
 		h.must(os.MkdirAll(filepath.Dir(h.root+pairs[i]), 0o755))
@@ -78,7 +78,7 @@ func (h *host) write(pairs ...string) {
 }
 
 // awaitLaterTimes returns when a file that is written gets a later time than the present. The kernel's clock for files is coarse.
-func (h *host) awaitLaterTimes() {
+func (h *localHost) awaitLaterTimes() {
 	probe, now := filepath.Join(h.here.Store.Dir(), "probe"), time.Now()
 	for {
 		h.must(os.WriteFile(probe, []byte("x"), 0o600))
@@ -92,7 +92,7 @@ func (h *host) awaitLaterTimes() {
 const missing = "(missing)"
 
 // has takes pairs of a path and the text that it must have.
-func (h *host) has(pairs ...string) {
+func (h *localHost) has(pairs ...string) {
 	h.t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
 		text, err := os.ReadFile(h.root + pairs[i])
@@ -125,7 +125,7 @@ func contentsOf(dir string) map[string]string {
 }
 
 // run gives the host a workload of its own, whose settings and code are at some paths.
-func (h *host) run(name string, start ...string) {
+func (h *localHost) run(name string, start ...string) {
 	h.must(h.here.Store.Put(records.Record{Spec: workload.Spec{Name: name, Kind: workload.Adopt, FindVolumes: true}, State: workload.Running, Epoch: 1}))
 	h.NoteStart(name, start, nil, nil)
 	h.must(h.look(context.Background()))
@@ -133,7 +133,7 @@ func (h *host) run(name string, start ...string) {
 
 // move is a move under way.
 type move struct {
-	from, to  *host
+	from, to  *localHost
 	r         records.Record // on the target
 	picker    *Sender
 	sender    *files.Sender
@@ -141,7 +141,7 @@ type move struct {
 }
 
 // begin offers a workload's files to a target. The error is the target's refusal.
-func (h *host) begin(name string, to *host) (*move, error) {
+func (h *localHost) begin(name string, to *localHost) (*move, error) {
 	ctx, r := context.Background(), h.here.Store.Get(name)
 	m := &move{from: h, to: to, sender: files.NewSender(h.here.Log)}
 	h.t.Cleanup(m.sender.Close)
@@ -192,7 +192,7 @@ func (m *move) rollBack() {
 	m.to.must(m.to.Conclude(context.Background()))
 }
 
-func (h *host) moveTo(name string, to *host) {
+func (h *localHost) moveTo(name string, to *localHost) {
 	h.t.Helper()
 	m, err := h.begin(name, to)
 	h.must(err)
@@ -201,7 +201,7 @@ func (h *host) moveTo(name string, to *host) {
 }
 
 // setAside describes the files that the host has set aside, by their former paths.
-func (h *host) setAside() map[string]string {
+func (h *localHost) setAside() map[string]string {
 	list, err := h.here.Asides.List()
 	h.must(err)
 	all := map[string]string{}
@@ -215,4 +215,4 @@ func (h *host) setAside() map[string]string {
 	return all
 }
 
-func twoHosts(t *testing.T) (old, other *host) { return newHost(t, "old"), newHost(t, "new") }
+func twoHosts(t *testing.T) (old, other *localHost) { return newHost(t, "old"), newHost(t, "new") }

@@ -150,8 +150,8 @@ func (c *Controller) saveLocked() error {
 	return nil
 }
 
-// Applies reports whether local files go with a workload.
-func Applies(s workload.Spec) bool { return s.FindVolumes && !s.Traits().Transient }
+// applies reports whether local files go with a workload.
+func applies(s workload.Spec) bool { return s.FindVolumes && !s.Traits().Transient }
 
 // A look at all files is followed by a rest of restShare times as long, and at least leastRest.
 const (
@@ -166,7 +166,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer c.inventory.Close()
 	defer events.Wait()
 	for next, isFirst := time.Now(), true; wait.Sleep(ctx, time.Second); {
-		if time.Now().Before(next) || !slices.ContainsFunc(c.here.Store.All(), func(r records.Record) bool { return r.Listed() && Applies(r.Spec) }) {
+		if time.Now().Before(next) || !slices.ContainsFunc(c.here.Store.All(), func(r records.Record) bool { return r.Listed() && applies(r.Spec) }) {
 			continue
 		}
 		began := time.Now()
@@ -204,13 +204,13 @@ func (c *Controller) look(ctx context.Context) error {
 
 // Watch makes sure that what a workload does from now on is seen. On a large host it returns before that, when ctx ends.
 func (c *Controller) Watch(ctx context.Context, s workload.Spec) {
-	if c != nil && Applies(s) {
+	if c != nil && applies(s) {
 		_ = c.look(ctx) // Run goes on with it, and logs an error
 		c.inventory.Listen()
 	}
 }
 
-// Check concludes the arrivals whose outcome is known. It is a check of drift.Board.
+// Check concludes the arrivals whose outcome is known. It is a check of drift.DriftBoard.
 func (c *Controller) Check(ctx context.Context) []reason.Reason {
 	if err := c.Conclude(ctx); err != nil {
 		return []reason.Reason{drift.Unrepaired("the files that a move has brought", err)}

@@ -41,10 +41,12 @@ func TestAReplacementGetsAllButTheHostsIdentity(t *testing.T) {
 }
 
 func TestAHostWithServicesOfItsOwnGrantsNoLoginAndKeepsItsSettings(t *testing.T) {
-	for name, makeBusy := range map[string]func(*host){
-		"a workload":           func(h *host) { h.run("db") },
-		"an unmanaged service": func(h *host) { h.unmanaged = []workerapi.Service{{Name: "db.service", Kind: workerapi.ServiceUnit}} },
-		"a workload that it has had": func(h *host) {
+	for name, makeBusy := range map[string]func(*localHost){
+		"a workload": func(h *localHost) { h.run("db") },
+		"an unmanaged service": func(h *localHost) {
+			h.unmanaged = []workerapi.Service{{Name: "db.service", Kind: workerapi.ServiceUnit}}
+		},
+		"a workload that it has had": func(h *localHost) {
 			h.run("db")
 			h.moveTo("db", newHost(h.t, "third"))
 		},
@@ -217,7 +219,7 @@ func change(t *rapid.T, root string) {
 	}
 }
 
-func changes(t *rapid.T, h *host, most int) {
+func changes(t *rapid.T, h *localHost, most int) {
 	for range rapid.IntRange(0, most).Draw(t, "changes") {
 		change(t, h.root)
 	}
@@ -226,7 +228,7 @@ func changes(t *rapid.T, h *host, most int) {
 // drawnMove returns a move that has made some passes between two hosts with drawn files, and what the target had before.
 func drawnMove(t *rapid.T) (m *move, before map[string]string) {
 	old, fresh := newHost(t, "old"), newHost(t, "new")
-	for _, h := range []*host{old, fresh} {
+	for _, h := range []*localHost{old, fresh} {
 		for _, dir := range []string{"/srv", "/etc", "/home/bob"} {
 			h.must(os.MkdirAll(h.root+dir, 0o755))
 		}
@@ -310,7 +312,7 @@ func TestOwnersGoByTheirNamesAndNoFileGoesToAStranger(t *testing.T) {
 }
 
 // store takes a checkpoint of a workload's local files.
-func (h *host) store(name string) Stored {
+func (h *localHost) store(name string) Stored {
 	ctx, r, copied := context.Background(), h.here.Store.Get(name), h.here.Store.Dir()+"/checkpoint"
 	picker, sender := h.Storer(r), files.NewSender(h.here.Log)
 	defer sender.Close()
@@ -369,9 +371,9 @@ func TestTheListGivesEachItemAFateAndASumThatOtherHostsConfirm(t *testing.T) {
 
 // A job that has come with the first service goes on writing, while the source offers its last version to the next.
 func TestALaterMoveDoesNotBringAnOlderVersionBack(t *testing.T) {
-	for name, between := range map[string]func(old *host){
-		"the source's is as it left": func(*host) {},
-		"the source's has changed":   func(old *host) { old.write("/home/ann/digest", "1 2 x") },
+	for name, between := range map[string]func(old *localHost){
+		"the source's is as it left": func(*localHost) {},
+		"the source's has changed":   func(old *localHost) { old.write("/home/ann/digest", "1 2 x") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, fresh := twoHosts(t)

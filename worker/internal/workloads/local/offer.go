@@ -14,11 +14,11 @@ import (
 
 // Outline lists the local files that a workload is offered on its host. Moves send it, and checkpoints store it, as JSON.
 type Outline struct {
-	Host   string        `json:"host"`
-	Time   time.Time     `json:"time"`
-	Offers []Offer       `json:"offers,omitempty"`
-	Names  install.Names `json:"names,omitzero"`
-	Claims claims        `json:"claims,omitzero"`
+	Host   string               `json:"host"`
+	Time   time.Time            `json:"time"`
+	Offers []Offer              `json:"offers,omitempty"`
+	Names  install.installNames `json:"names,omitzero"`
+	Claims claims               `json:"claims,omitzero"`
 
 	Adjustments []inventory.Adjustment `json:"adjustments,omitempty"`
 	// Open are the offered files that the workload has open or mapped. Only an inventory has them.
@@ -42,7 +42,7 @@ type Offer struct {
 	Sum     string            `json:"sum,omitempty"`
 	Digests inventory.Digests `json:"digests,omitzero"`
 	Earlier []string          `json:"earlier,omitempty"`
-	// Shipped, Removed and Patches are those of install.Part.
+	// Shipped, Removed and Patches are those of install.installPart.
 	Shipped []inventory.Path  `json:"shipped,omitempty"`
 	Removed []inventory.Path  `json:"removed,omitempty"`
 	Patches inventory.Patches `json:"patches,omitempty"`
@@ -71,8 +71,8 @@ const (
 	owned Claim = "owned"
 )
 
-// ParseOutline reads and checks what another host has sent or stored.
-func ParseOutline(text []byte) (o Outline, err error) {
+// parseOutline reads and checks what another host has sent or stored.
+func parseOutline(text []byte) (o Outline, err error) {
 	if err := json.Unmarshal(text, &o); err != nil {
 		return o, errs.New(errs.Invalid, "read the list of local files: %w", err)
 	}

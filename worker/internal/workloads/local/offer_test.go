@@ -12,7 +12,7 @@ func FuzzOutline(f *testing.F) {
 		f.Add([]byte(`{"offers":[{"path":"` + at + `","claim":"owned","taken":true}],"adjustments":[{"path":"` + at + `"}]}`))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		outline, err := ParseOutline(text)
+		outline, err := parseOutline(text)
 		if err != nil {
 			return
 		}

@@ -29,7 +29,7 @@ type Stored struct {
 // unpack decides about a checkpoint's offers, and fills the arrival's copy with those that are wanted. Nobody is asked: in a
 // conflict the workload gets what it claims, unless another service uses that. The host keeps the rest.
 func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []string, stored Stored, begin func(*Arrival, Outline) error) (*Arrival, error) {
-	outline, err := ParseOutline(stored.Outline)
+	outline, err := parseOutline(stored.Outline)
 	if err != nil {
 		return nil, err
 	}
@@ -44,13 +44,13 @@ func (c *Controller) unpack(ctx context.Context, spec workload.Spec, members []s
 			continue
 		}
 		v, err := t.judge(o)
-		if stored.Needs != nil && v.mode == install.Exact { // it would remove all that the copy lacks
-			v.mode = install.Replace
+		if stored.Needs != nil && v.mode == install.exact { // it would remove all that the copy lacks
+			v.mode = install.replace
 		}
-		if v.outcome == conflict || v.mode == install.Match {
-			v, err = verdict{outcome: take, mode: install.Add}, nil
+		if v.outcome == conflict || v.mode == install.match {
+			v, err = verdict{outcome: take, mode: install.add}, nil
 			if o.Claim != unclaimed && t.userOf(o) == "" {
-				v.mode = install.Replace
+				v.mode = install.replace
 			}
 		}
 		if err != nil && o.Claim != unclaimed {
@@ -129,7 +129,7 @@ func (c *Controller) ForDrill(ctx context.Context, spec workload.Spec, members [
 	return func(view string) {
 		a.merge.Root = view
 		for _, p := range slices.Sorted(slices.Values(a.fresh)) {
-			var plan install.Plan
+			var plan install.installPlan
 			if err := cmp.Or(a.merge.Plan(ctx, &plan, a.parts[p], nil), a.merge.Apply(ctx, plan.Changes)); err != nil {
 				c.here.Log.Warn("a drill's copy lacks local files", "workload", spec.Name, "path", p, "error", err) // its probes decide
 			}

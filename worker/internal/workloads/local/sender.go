@@ -54,7 +54,7 @@ func (c *Controller) newSender(r records.Record, besides []string) *Sender {
 // Storer returns the Sender for the checkpoint or the restore points of r's tree, or nil if no local files go with it.
 // besides are left out.
 func (c *Controller) Storer(r records.Record, besides ...string) *Sender {
-	if c == nil || !Applies(r.Spec) {
+	if c == nil || !applies(r.Spec) {
 		return nil
 	}
 	s := c.newSender(r, besides)
@@ -105,7 +105,7 @@ func (c *Controller) Offer(ctx context.Context, r records.Record, conn io.ReadWr
 
 // MayGoWithout fails if r's tree needs local files. It is for a target that cannot take any.
 func (c *Controller) MayGoWithout(ctx context.Context, r records.Record, target string) error {
-	if c == nil || !Applies(r.Spec) {
+	if c == nil || !applies(r.Spec) {
 		return nil
 	}
 	outline, err := c.newSender(r, nil).sort(ctx)
@@ -282,7 +282,7 @@ func (s *Sender) pickChanges() {
 // cannot do without those files.
 func (s *Sender) Stored() (text json.RawMessage, isNeeded bool, err error) {
 	o := s.outline
-	o.Time, o.Names = time.Now().UTC(), install.ReadNames(s.c.root)
+	o.Time, o.Names = time.Now().UTC(), install.readNames(s.c.root)
 	for _, p := range slices.Sorted(maps.Keys(s.picked)) {
 		o.Offers = append(o.Offers, s.picked[p])
 	}

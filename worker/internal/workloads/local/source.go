@@ -24,7 +24,7 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 		return Outline{}, nil, 0, err
 	}
 	generation := c.inventory.Generation()
-	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.ReadNames(c.root), Claims: s.own}
+	o := Outline{Host: c.host, Time: time.Now().UTC(), Offers: s.offers(0), Names: install.readNames(c.root), Claims: s.own}
 	o.HostNames, o.TakesNames = s.hostNames(), s.decided.Has(hostsFile)
 	o.Choices, o.TakesChoices = s.choices(), s.decided.Has(alternativesDir)
 	if !s.ownsRoot {
@@ -38,7 +38,7 @@ func (c *Controller) outline(ctx context.Context, sub subject) (Outline, *sorter
 // Inspect adds the outline of a tree's local files to its inventory. It returns findings, and the paths that are offered.
 // The tree need not be a workload yet.
 func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *workerapi.Inventory) ([]workerapi.Finding, inventory.Paths, error) {
-	if c == nil || !Applies(w.Spec) {
+	if c == nil || !applies(w.Spec) {
 		return nil, inventory.Paths{}, nil
 	}
 	if !w.Spec.Traits().OwnRoot {
@@ -53,7 +53,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	if err != nil {
 		return nil, inventory.Paths{}, err
 	}
-	o.Names, o.Claims, o.Adjustments = install.Names{}, claims{Programs: o.Claims.Programs}, nil // only a move needs them
+	o.Names, o.Claims, o.Adjustments = install.installNames{}, claims{Programs: o.Claims.Programs}, nil // only a move needs them
 	offered := o.Paths()
 	for _, f := range inv.Files {
 		if offered.Covers(f.Path) && c.inventory.IsLocal(f.Path) {

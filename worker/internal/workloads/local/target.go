@@ -139,7 +139,7 @@ func (t *target) holding(o Offer) holding {
 	h := holding{history: t.histories[o.Path], user: t.userOf(o), isTheirs: t.theirs.Covers(at) || has.IsForeign(at)}
 	t.c.mu.Unlock()
 	isOwnLink := o.Claim == owned && !o.IsDir
-	h.isTheirs = h.isTheirs || o.Claim == unclaimed && t.ofKin.Covers(at) || !isOwnLink && install.LeadsTo(t.c.root, at, t.untouchable)
+	h.isTheirs = h.isTheirs || o.Claim == unclaimed && t.ofKin.Covers(at) || !isOwnLink && install.leadsTo(t.c.root, at, t.untouchable)
 	if kept := t.untouchable.Covering(at); kept != "" && !h.isTheirs {
 		h.user, h.isVolume = t.ofVolumes[kept], true
 		return h

@@ -51,7 +51,7 @@ func (mv *Mover) MayMoveCold(ctx context.Context, w workload.Status) error {
 	case !r.Spec.Traits().Sandboxed:
 		return errs.New(errs.Refused, "no manager on this host knows how to start service %s", w.Name).WithNext("move it live")
 	}
-	return errs.Wrap(drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
+	return errs.Wrap(drivers.Driver(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
 }
 
 // AcquireCold implements tree.Host.
@@ -121,7 +121,7 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 	r, err := src.change(ctx, func(r *records.Record) error {
 		switch {
 		case !r.Cold.Stops.IsZero():
-		case !signals.RootLives(*r): // its restart policy decides, not this move
+		case !signals.rootLives(*r): // its restart policy decides, not this move
 			return errs.New(errs.Conflict, "it has ended meanwhile").WithNext("drover show %s", src.e.Name)
 		default:
 			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
@@ -156,7 +156,7 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return errs.Wrap(err, "service %s is still shutting down", src.e.Name)
-	case err != nil && signals.RootLives(r):
+	case err != nil && signals.rootLives(r):
 		// Return saves it
 		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })
 		return src.Return(ctx, epoch)

@@ -20,12 +20,12 @@ import (
 
 // shutDown stops r's program gracefully, and kills what its root has left behind, unless that was told to stop too.
 // unclean says what was wrong with that end, or is "".
-// A root that does not end in time is left alone, with stops.ErrStillRuns.
+// A root that does not end in time is left alone, with stops.errStillRuns.
 func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
 	if r.Cold.Stopped {
 		return "", nil
 	}
-	if signals.RootLives(r) {
+	if signals.rootLives(r) {
 		if err := src.stopAndWait(ctx, r); err != nil {
 			return "", err
 		}
@@ -55,9 +55,9 @@ func (src *sourceTree) finishStop(ctx context.Context, r records.Record) (unclea
 	var exit supervisor.Exit
 	if !r.Service.IsUnit() { // for a unit, systemd knows the exit status
 		exit = src.exit(ctx, r)
-		soon, cancel := context.WithTimeout(ctx, services.AskTimeout)
+		soon, cancel := context.WithTimeout(ctx, services.askTimeout)
 		defer cancel()
-		_, _ = services.StatusAfterExit(soon, r) // FinishStop asks again
+		_, _ = services.statusAfterExit(soon, r) // FinishStop asks again
 	}
 	return r.Service.FinishStop(ctx, exit, src.group().Populated)
 }
@@ -70,18 +70,18 @@ func (src *sourceTree) exit(ctx context.Context, r records.Record) supervisor.Ex
 
 // stopAndWait tells r's program to stop, unless that was done, and waits until its root has ended.
 func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err error) {
-	stop := stops.Stop{Tree: r, BySystemd: r.Service.IsPlainUnit(), Began: r.Cold.Stops, Limit: r.Cold.Grace}
+	stop := stops.stopAttempt{Tree: r, BySystemd: r.Service.IsPlainUnit(), Began: r.Cold.Stops, Limit: r.Cold.Grace}
 	if r.Service.Name != "" {
 		if stop.Settings, err = r.Service.Stopping(ctx); err != nil {
 			return err
 		}
 	}
 	if !r.Cold.Told && !stop.Overdue() {
-		if err := src.tellToStop(ctx, stop); err != nil && signals.RootLives(r) {
+		if err := src.tellToStop(ctx, stop); err != nil && signals.rootLives(r) {
 			return err
 		}
 	}
-	if err = stop.Await(ctx); errors.Is(err, stops.ErrStillRuns) {
+	if err = stop.Await(ctx); errors.Is(err, stops.errStillRuns) {
 		return errs.New(errs.Failed, "%w", err).
 			WithNext("%s; fix the cause and repeat the move; if it needs longer, raise --freeze-deadline", r.Spec.WhereOutputIs("its host"))
 	}
@@ -89,7 +89,7 @@ func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err e
 }
 
 // tellToStop gives the program the order to stop, and notes that.
-func (src *sourceTree) tellToStop(ctx context.Context, stop stops.Stop) error {
+func (src *sourceTree) tellToStop(ctx context.Context, stop stops.stopAttempt) error {
 	if _, err := src.client.State(ctx); err != nil { // somebody must see the exit status
 		if err := src.mover.Keepers.Replace(ctx, src.e, stop.Tree.Pid, stop.Tree.Birth); err != nil {
 			return err

@@ -78,11 +78,11 @@ func (s *reservation) Start(ctx context.Context, fenced bool) error {
 		if err := s.mover.Here.Store.Put(r); err != nil {
 			return noStart(err)
 		}
-		if err := s.mover.Here.Barriers.Raise(traffic.Barrier(s.mover.Here, r)); err != nil {
+		if err := s.mover.Here.Barriers.Raise(traffic.barrierOf(s.mover.Here, r)); err != nil {
 			return noStart(err)
 		}
 		started := r
-		err = drivers.For(r.Spec).Target.Launch(ctx, s.mover.Here, &started)
+		err = drivers.Driver(r.Spec).Target.Launch(ctx, s.mover.Here, &started)
 		r.Place = started.Place
 		if s.e.KeepLocked(r); err != nil {
 			return noStart(err)
@@ -210,7 +210,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 		if err := s.mover.Here.EndKeeper(ctx, s.e.Name); err != nil { // it may watch a tree already, for a worker that has died
 			return err
 		}
-		return drivers.For(r.Spec).Lifecycle.Again(ctx, s.mover.Here, r, new(resources.Undo)) // Discard undoes it
+		return drivers.Driver(r.Spec).Lifecycle.Again(ctx, s.mover.Here, r, new(resources.Undo)) // Discard undoes it
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
@@ -228,7 +228,7 @@ func (s *reservation) Serve(ctx context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil
 	}
-	if err := s.mover.Here.Barriers.Lift(traffic.Barrier(s.mover.Here, s.rec)); err != nil {
+	if err := s.mover.Here.Barriers.Lift(traffic.barrierOf(s.mover.Here, s.rec)); err != nil {
 		return err
 	}
 	if r := s.e.Record(); r.Cold.KeepsFence() && r.Alive() {
@@ -248,7 +248,7 @@ func (s *reservation) Bar(ctx context.Context, ports []workerapi.Listener) error
 		if err := s.mover.Here.Store.Put(r); err != nil {
 			return err
 		}
-		return s.mover.Here.Barriers.Raise(traffic.Barrier(s.mover.Here, r))
+		return s.mover.Here.Barriers.Raise(traffic.barrierOf(s.mover.Here, r))
 	})
 }
 
@@ -259,7 +259,7 @@ func (mv *Mover) unbar(r records.Record) error {
 	if len(r.Barred) == 0 {
 		return nil
 	}
-	return mv.Here.Barriers.Lift(traffic.Barrier(mv.Here, r))
+	return mv.Here.Barriers.Lift(traffic.barrierOf(mv.Here, r))
 }
 
 // endStartLocked undoes Start or Bar. The caller holds the workload's lock.
@@ -268,7 +268,7 @@ func (mv *Mover) endStartLocked(ctx context.Context, r records.Record) error {
 		if err := keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), mv.Here.Images(r.Spec.Name)); err != nil {
 			return err
 		}
-		if err := traffic.Barrier(mv.Here, r).DestroyOrphans(); err != nil {
+		if err := traffic.barrierOf(mv.Here, r).DestroyOrphans(); err != nil {
 			mv.Log.Warn("another move to this host may fail for some minutes", "workload", r.Spec.Name, "error", err)
 		}
 		return mv.unbar(r)
@@ -291,5 +291,5 @@ func (mv *Mover) endStartLocked(ctx context.Context, r records.Record) error {
 			return err
 		}
 	}
-	return mv.Here.Barriers.Lift(traffic.Barrier(mv.Here, r))
+	return mv.Here.Barriers.Lift(traffic.barrierOf(mv.Here, r))
 }

@@ -130,7 +130,7 @@ func pair(t *testing.T) (from, to string, l *sourceTree, s *reservation) {
 			t.Fatal(err)
 		}
 	}
-	l = &sourceTree{mover: mv, e: mv.Registry.Entry("w"), id: "m", driver: drivers.For(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
+	l = &sourceTree{mover: mv, e: mv.Registry.Entry("w"), id: "m", driver: drivers.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
 	s = &reservation{mover: g, e: g.Registry.Entry("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
 	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.Here, s.rec)}
 	return from, to, l, s
@@ -144,5 +144,5 @@ func bareMover(t *testing.T) *Mover {
 		t.Fatal(err)
 	}
 	here := &resources.Host{Store: stored, RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	return &Mover{Here: here, Log: here.Log, Registry: registry.New(here)}
+	return &Mover{Here: here, Log: here.Log, Registry: registry.newRegistry(here)}
 }

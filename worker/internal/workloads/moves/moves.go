@@ -40,7 +40,7 @@ type Mover struct {
 	Log      *slog.Logger
 	Registry *registry.Registry
 	Keepers  *keepers.Keepers
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
@@ -182,7 +182,7 @@ func (mv *Mover) retireFiles(ctx context.Context, r records.Record) {
 	if r.Role != migration.Source {
 		return
 	}
-	if err := drivers.For(r.Spec).Guard.Retire(ctx, r); err != nil {
+	if err := drivers.Driver(r.Spec).Guard.Retire(ctx, r); err != nil {
 		mv.Log.Error("the files of a unit or a compose project stay, although its container has left", "workload", r.Spec.Name,
 			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm SERVICE`, or a boot starts it here")
 	}

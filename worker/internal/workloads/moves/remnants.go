@@ -53,7 +53,7 @@ func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Mom
 		return true, nil
 	}
 	r.State = workload.Exited // a restore has moved the files from where they were received
-	list := drivers.For(r.Spec).Inspector.Files(rm.mover.Here, r).Persistent()
+	list := drivers.Driver(r.Spec).Inspector.Files(rm.mover.Here, r).Persistent()
 	if t.Transient {
 		list = slices.DeleteFunc(list, func(d files.Dir) bool { return d.Number == files.Layer })
 	}

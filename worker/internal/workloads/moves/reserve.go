@@ -113,7 +113,7 @@ func (mv *Mover) reserve(
 	r.Probation = r.Spec.Restart != "" || r.Spec.Traits().Sandboxed && !inv.Cold
 	r.Expected.Ports = probe.Lasting(inv.Served())
 	r.Place = resources.Awaited(inv.SingleFiles, c)
-	d := drivers.For(r.Spec)
+	d := drivers.Driver(r.Spec)
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (mv *Mover) reserve(
 		return nil, err
 	}
 	if !inv.Cold {
-		restores.PlanPids(mv.Log, &r, inv.HostPids())
+		restores.planPids(mv.Log, &r, inv.HostPids())
 	} else if err := expectCold(&r, inv); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (mv *Mover) reserve(
 		return nil, err
 	}
 	if r.Service.Arrives {
-		if err := cmp.Or(r.Service.Disarm(ctx), services.CheckNotRunning(ctx, r)); err != nil {
+		if err := cmp.Or(r.Service.Disarm(ctx), services.checkNotRunning(ctx, r)); err != nil {
 			return nil, err
 		}
 	}
@@ -183,7 +183,7 @@ func (mv *Mover) reserve(
 
 // reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
 func (mv *Mover) reservationOf(ctx context.Context, e *registry.Entry, r records.Record) (*reservation, error) {
-	d := drivers.For(r.Spec)
+	d := drivers.Driver(r.Spec)
 	s := &reservation{mover: mv, e: e, id: r.Migration, rec: r, client: mv.Here.Keeper(e.Name), arrival: d.Target.Arrive(mv.Here, r)}
 	if s.Receiver = (&files.Receiver{Workload: e.Name, List: d.Inspector.Files(mv.Here, r)}); r.Spec.Traits().OwnTmpfs {
 		s.Staging = mv.Here.Staging(e.Name)
@@ -211,7 +211,7 @@ func (s *reservation) Images() string          { return s.mover.Here.Images(s.e.
 
 // NetNS implements tree.TargetProcess.
 func (s *reservation) NetNS() string {
-	return drivers.For(s.rec.Spec).Inspector.NetNS(s.mover.Here, s.rec)
+	return drivers.Driver(s.rec.Spec).Inspector.NetNS(s.mover.Here, s.rec)
 }
 
 func (s *reservation) Engine() engine.Engine {

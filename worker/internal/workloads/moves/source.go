@@ -86,7 +86,7 @@ func (mv *Mover) acquire(
 	if r.State == workload.Running {
 		r.KeepStopped = resources.StoppedIn(r.Pids())
 	}
-	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
+	if err := drivers.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return nil, err
 	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
@@ -103,7 +103,7 @@ func (mv *Mover) acquire(
 
 // sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
 func (mv *Mover) sourceOf(ctx context.Context, e *registry.Entry, r records.Record) (*sourceTree, error) {
-	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: mv.Here.Keeper(e.Name).For(r.Migration)}
+	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: drivers.Driver(r.Spec), client: mv.Here.Keeper(e.Name).For(r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}
@@ -136,11 +136,11 @@ func (src *sourceTree) Options() engine.Options {
 	defer src.mover.mu.Unlock()
 	opts := src.opts
 	if o := src.mover.outgoing[src.e]; o != nil {
-		opts.External = treestate.Merge(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
+		opts.External = treestate.MergeExternal(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
 	}
 	// it may have mounted or unmounted something since it was acquired
-	if mounted, err := hostmounts.Of(src.rec.Spec, src.rec.Pid); err == nil {
-		opts.External = treestate.Merge(opts.External, hostmounts.External(mounted))
+	if mounted, err := hostmounts.HostMountsOf(src.rec.Spec, src.rec.Pid); err == nil {
+		opts.External = treestate.MergeExternal(opts.External, hostmounts.ExternalHostMounts(mounted))
 	}
 	return opts
 }
@@ -171,7 +171,7 @@ func (src *sourceTree) Throttle() (tree.Throttle, error) {
 	if !inject.Supported {
 		return cgroup.NewThrottle(src.group())
 	}
-	return cgroup.NewResumingThrottle(src.group(), resume.New(keeper.StartInjector, src.mover.Log))
+	return cgroup.NewResumingThrottle(src.group(), resume.NewResumer(keeper.StartInjector, src.mover.Log))
 }
 
 // Unthrottle implements tree.SourceProcess.

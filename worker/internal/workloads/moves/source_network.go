@@ -26,7 +26,7 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 	host := src.mover.Here.AddressHost()
 	host.Reachable = src.kept.resume
 	at := host.Of(src.rec.Spec)
-	if path := at.NetNS(); path != "" && !signals.RootLives(src.rec) {
+	if path := at.NetNS(); path != "" && !signals.rootLives(src.rec) {
 		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -26,7 +26,7 @@ import (
 
 // ending is one order to end a tree, for good or for a restart.
 type ending struct {
-	stops.Stop
+	stops.stopAttempt
 	e      *registry.Entry
 	signal unix.Signal     // the one that the operator has asked for, or 0
 	kills  bool            // the operator allows SIGKILL once the stop is overdue
@@ -154,12 +154,12 @@ func (ex *Executor) endRoot(ctx context.Context, o *ending) error {
 	}
 	wait.Until(ctx, stops.AskEvery/4, func() bool { return o.Overdue() || !ex.Services.StopsLater(ctx, o.Tree) })
 	o.Began = time.Now()
-	if err := ex.tell(ctx, o); err != nil && signals.RootLives(o.Tree) {
+	if err := ex.tell(ctx, o); err != nil && signals.rootLives(o.Tree) {
 		ex.takeBack(ctx, o, false)
 		return err
 	}
 	if o.kills {
-		wait.Until(ctx, stops.AskEvery/20, func() bool { return o.Overdue() || !signals.RootLives(o.Tree) })
+		wait.Until(ctx, stops.AskEvery/20, func() bool { return o.Overdue() || !signals.rootLives(o.Tree) })
 		if o.Overdue() {
 			if err := ex.kill(ctx, o); err != nil {
 				return err
@@ -170,7 +170,7 @@ func (ex *Executor) endRoot(ctx context.Context, o *ending) error {
 		return errs.New(errs.Failed, "%w", err).WithNext("%s; fix the cause and repeat the command; with --grace 10m it "+
 			"has that long, and is then killed", o.Tree.Spec.WhereOutputIs("its host"))
 	}
-	if !follow.ClosedWithin(ctx, o.exit, resources.EndTime) {
+	if !follow.closedWithin(ctx, o.exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "service %s has not ended completely", o.e.Name).WithNext("see what holds it: cat /proc/%d/stack", o.Tree.Pid)
 	}
 	return nil
@@ -178,7 +178,7 @@ func (ex *Executor) endRoot(ctx context.Context, o *ending) error {
 
 func (ex *Executor) tell(ctx context.Context, o *ending) error {
 	if o.signal != 0 {
-		return signals.SendToRoot(o.Tree, o.signal)
+		return signals.sendToRoot(o.Tree, o.signal)
 	}
 	_, err := o.Tell(ctx)
 	if err != nil && o.BySystemd {
@@ -224,7 +224,7 @@ func (ex *Executor) kill(ctx context.Context, o *ending) error {
 		if r.HasEnded() && r.Service.Name != "" && !r.Service.Disarmed { // its manager may have started another
 			return nil
 		}
-		for _, t := range drivers.For(r.Spec).Inspector.Trees(r) {
+		for _, t := range drivers.Driver(r.Spec).Inspector.Trees(r) {
 			err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
 		}
 		return err
@@ -254,7 +254,7 @@ func (ex *Executor) finishUnit(ctx context.Context, o *ending) error {
 			}
 			return nil
 		})
-		left := errors.Is(err, services.ErrProcessesLeft)
+		left := errors.Is(err, services.errProcessesLeft)
 		switch {
 		case err == nil, left && !o.kills:
 			return err

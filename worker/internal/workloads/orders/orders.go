@@ -26,7 +26,7 @@ type Executor struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper

@@ -46,7 +46,7 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 		if err := ex.Services.RearmLocked(ctx, e); err != nil {
 			return err
 		}
-		if r = e.Record(); r.Alive() && r.Service.Disarmed && drivers.For(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
+		if r = e.Record(); r.Alive() && r.Service.Disarmed && drivers.Driver(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
 			return errs.New(errs.Conflict, "the container of service %s has just ended", name).WithNext("repeat the command")
 		}
 		if err := errors.Join(r.Service.SetDataCheck(ctx, name, nil), resources.LinksOn(ex.Here).Keep(r.Spec)); err != nil {

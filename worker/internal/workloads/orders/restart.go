@@ -138,7 +138,7 @@ func (ex *Executor) endForRestart(ctx context.Context, e *registry.Entry, next *
 			return r.Service.MayStartAgain(ctx)
 		}
 		following := r.Next(ex.Registry.Boot)
-		if err := drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, ex.Here, &following); err != nil {
+		if err := drivers.Driver(r.Spec).Lifecycle.CheckAgain(ctx, ex.Here, &following); err != nil {
 			return err
 		}
 		return ex.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now

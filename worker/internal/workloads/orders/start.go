@@ -29,7 +29,7 @@ func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migrati
 	if err := spec.Validate(); err != nil {
 		return workload.Status{}, err
 	}
-	if _, _, err := keeper.IDs(spec.User); err != nil && !accounts.Named(spec.User) {
+	if _, _, err := keeper.NumericIDs(spec.User); err != nil && !accounts.IsNamed(spec.User) {
 		return workload.Status{}, err
 	}
 	e := ex.Registry.Entry(spec.Name)
@@ -51,7 +51,7 @@ func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migrati
 		return workload.Status{}, err
 	}
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
-		err := drivers.For(spec).Lifecycle.Attach(ctx, ex.Here, r, u)
+		err := drivers.Driver(spec).Lifecycle.Attach(ctx, ex.Here, r, u)
 		if s := old.Service; s.Name != "" && s.Service == r.Service.Service { // somebody has started it in spite of drover
 			r.Service.Disarmed, r.Service.Pinned = s.Disarmed, s.Pinned && old.Listed()
 			r.Service.Returns = s.Disarmed || s.Pinned

@@ -51,7 +51,7 @@ func (ex *Executor) Update(ctx context.Context, spec workload.Spec, epoch migrat
 func (ex *Executor) restartAs(ctx context.Context, e *registry.Entry, was records.Record, next workload.Spec, grace time.Duration) error {
 	began := time.Now()
 	if err := ex.endForRestart(ctx, e, &next, grace); err != nil {
-		if errors.Is(err, stops.ErrStillRuns) && next.Limits != was.Spec.Limits { // it has got the new ones already
+		if errors.Is(err, stops.errStillRuns) && next.Limits != was.Spec.Limits { // it has got the new ones already
 			err = errors.Join(err, settings.Changed(next.Limits, was.Spec.Limits).Set(cgroup.Group(was.Place.Cgroup)))
 		}
 		return err

@@ -28,7 +28,7 @@ func (fe *Fencer) abandonLocked(ctx context.Context, e *registry.Entry, r record
 	if err := fe.Here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)); err != nil {
+	if err := errors.Join(drivers.Driver(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)); err != nil {
 		return err
 	}
 	fe.Log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.Name, "migration", r.Migration)

@@ -29,7 +29,7 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 	if err != nil {
 		return err
 	}
-	if exit != nil && !follow.ClosedWithin(ctx, exit, resources.EndTime) {
+	if exit != nil && !follow.closedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "the copy of service %s has not ended after SIGKILL", name)
 	}
 	unlock, err := e.Lock(ctx)
@@ -44,7 +44,7 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 	if r.Alive() {
 		return errs.New(errs.Conflict, "service %s is %s on this host again", name, r.State)
 	}
-	if err := drivers.For(r.Spec).Guard.Relinquish(r); err != nil {
+	if err := drivers.Driver(r.Spec).Guard.Relinquish(r); err != nil {
 		return err
 	}
 	if keepFiles {

@@ -29,7 +29,7 @@ type Fencer struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Execs    *execs.Set
 	Dumper   *dumps.Dumper
@@ -41,7 +41,7 @@ var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service 
 // Superseded fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
 // migration's source is abandoned. A tree at epoch or later is left alone. The copy
-// is marked as outlived, so that services.Controller.GuardData moves its volumes out of their paths.
+// is marked as outlived, so that services.managerController.GuardData moves its volumes out of their paths.
 func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := fe.Registry.Listed(name)
 	if err != nil {
@@ -110,8 +110,8 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 		return nil
 	}
 	now := r
-	drivers.For(r.Spec).Guard.Renew(ctx, fe.Here, &now)
-	if err := services.CheckNotRunning(ctx, now); err != nil {
+	drivers.Driver(r.Spec).Guard.Renew(ctx, fe.Here, &now)
+	if err := services.checkNotRunning(ctx, now); err != nil {
 		return err
 	}
 	return fe.Services.RetireLocked(ctx, &r, records.Relinquished)

@@ -12,7 +12,7 @@ import (
 )
 
 // Boots reports whether an enabled unit would start r's project at a boot.
-func (c *Controller) Boots(ctx context.Context, r records.Record) bool {
+func (c *projectController) Boots(ctx context.Context, r records.Record) bool {
 	if r.ProjectName() == "" {
 		return false
 	}
@@ -23,7 +23,7 @@ func (c *Controller) Boots(ctx context.Context, r records.Record) bool {
 
 // AfterBoot reports whether a member is to start after a boot, whatever docker says: a shutdown may have removed its
 // container. A unit also starts a project that was down before, so r is then marked as lost with the host.
-func (c *Controller) AfterBoot(ctx context.Context, r *records.Record) bool {
+func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bool {
 	if !c.Boots(ctx, *r) {
 		return r.ProjectName() != "" && r.State == workload.Lost && r.Service.Pinned && r.Service.Boots
 	}
@@ -36,12 +36,12 @@ func (c *Controller) AfterBoot(ctx context.Context, r *records.Record) bool {
 
 // isUnconfirmed reports whether a protected member had ended before the last boot, which has retired the project's compose
 // files in its name too. Such a member does not ask the cluster for its owner.
-func (c *Controller) isUnconfirmed(r records.Record) bool {
+func (c *projectController) isUnconfirmed(r records.Record) bool {
 	return r.State == workload.Exited && r.Service.Pinned && r.Boot != c.Registry.Boot && r.Stopping != records.Relinquished
 }
 
 // confirmEnded gives compose the unconfirmed members back, once the cluster has confirmed another member.
-func (c *Controller) confirmEnded(ctx context.Context, members []records.Record) {
+func (c *projectController) confirmEnded(ctx context.Context, members []records.Record) {
 	boot := c.Registry.Boot
 	if !slices.ContainsFunc(members, func(m records.Record) bool {
 		return m.Service.Pinned && m.Boot == boot && (m.State == workload.Running || m.StartDue)
@@ -61,7 +61,7 @@ func (c *Controller) confirmEnded(ctx context.Context, members []records.Record)
 			if r.Boot, r.Migration, r.Role, r.Uncleared = boot, "", "", false; r.Stopping == "" {
 				r.Service.MarkReturn()
 			}
-			if err := startguard.Reinstate(drivers.For(r.Spec).Guard.Guarded(r)); err != nil {
+			if err := startguard.ReinstateStarts(drivers.Driver(r.Spec).Guard.Guarded(r)); err != nil {
 				return err
 			}
 			return c.Here.Store.Put(r)

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	checkEvery = 2 * time.Second
+	healthCheckEvery = 2 * time.Second
 	// joinAfter is how long a new container runs before it is to become a member.
 	joinAfter = 3 * time.Second
-	// reportAfter is how long a service is down before that is a problem. An update takes it down for a moment.
-	reportAfter = 10 * time.Second
+	// reportUnhealthyAfter is how long a service is down before that is a problem. An update takes it down for a moment.
+	reportUnhealthyAfter = 10 * time.Second
 	// A container is in a loop from so many restarts on, until none has been seen for loopEndsAfter.
 	loopRestarts, loopEndsAfter = 3, 20 * time.Second
 )
@@ -86,8 +86,8 @@ func (s service) problem() reason.Reason {
 }
 
 // Check returns the problems of this host's projects. One goroutine calls it.
-func (c *Controller) Check(ctx context.Context) []reason.Reason {
-	if time.Since(c.last.at) < checkEvery {
+func (c *projectController) Check(ctx context.Context) []reason.Reason {
+	if time.Since(c.last.at) < healthCheckEvery {
 		return c.last.problems
 	}
 	now := report{
@@ -133,7 +133,7 @@ func (now *report) add(s service, before report) {
 		now.loopedAt[s.Name] = now.at
 	}
 	s.loops = now.at.Sub(now.loopedAt[s.Name]) < loopEndsAfter && (s.Runs() || s.State == "restarting")
-	if p := s.problem(); p.Code != "" && s.record.State != workload.Lost && lasts(now.downSince, before.downSince) >= reportAfter {
+	if p := s.problem(); p.Code != "" && s.record.State != workload.Lost && lasts(now.downSince, before.downSince) >= reportUnhealthyAfter {
 		now.problems = append(now.problems, p)
 	}
 	if s.Runs() && !s.record.Alive() && !s.isOneShot && lasts(now.newSince, before.newSince) >= joinAfter {
@@ -147,11 +147,11 @@ func (now *report) addRetired(members []records.Record, before report) {
 	for _, m := range members {
 		own, _ := m.Place.Project()
 		for _, file := range own.Files {
-			away := startguard.Away(file)
+			away := startguard.RetiredContainers(file)
 			if _, seen := now.downSince[file]; seen || len(away) == 0 || !m.Alive() {
 				continue
 			}
-			if now.downSince[file] = cmp.Or(before.downSince[file], now.at); now.at.Sub(now.downSince[file]) >= reportAfter {
+			if now.downSince[file] = cmp.Or(before.downSince[file], now.at); now.at.Sub(now.downSince[file]) >= reportUnhealthyAfter {
 				now.problems = append(now.problems, reason.New(reason.ServiceStopped, "%s is renamed while these are away: %s", file, strings.Join(away, ", ")).
 					WithCommand("bring them to that host; or, if they run nowhere, there: f=%s; rm -r \"$f%s\"; mv \"$f%s\" \"$f\"",
 						workload.ShellWord(file), container.AwaySuffix, container.Retired))
@@ -169,13 +169,13 @@ func servicesOf(ctx context.Context, all project.Containers, members []records.R
 			found = append(found, service{Container: project.Container{Service: own, Name: name}, record: m, isDropped: isDropped(ctx, all, own)})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, services.askTimeout)
 	defer cancel()
 	for _, one := range all {
 		s := service{Container: one, record: byName[one.Name], isOneShot: all.Await(one.Service, project.Completed)}
 		var err error
 		if !one.Runs() {
-			s.ended, err = managers.For(members[0].Service.Manager).Runner.Inspect(ctx, one.ID)
+			s.ended, err = managers.ManagerOf(members[0].Service.Manager).Runner.Inspect(ctx, one.ID)
 			s.endedWithDaemon = s.record.HasEnded() && project.EndedWithDaemon(s.ended.Finished)
 		}
 		if err == nil {
@@ -190,6 +190,6 @@ func isDropped(ctx context.Context, all project.Containers, s project.Service) b
 	if slices.ContainsFunc(all, func(c project.Container) bool { return c.Service.Name == s.Name && c.Runs() }) {
 		return true
 	}
-	m := compose.Project{Name: s.Project, Dir: s.Dir, Definitions: s.Files, EnvFiles: s.EnvFiles}.Model(ctx)
+	m := compose.ComposeProject{Name: s.Project, Dir: s.Dir, Definitions: s.Files, EnvFiles: s.EnvFiles}.Model(ctx)
 	return len(m.Services) > 0 && m.Services[s.Name] == nil
 }

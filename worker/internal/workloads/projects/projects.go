@@ -18,8 +18,8 @@ import (
 	"drover/worker/internal/workloads/services"
 )
 
-// Controller looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
-type Controller struct {
+// projectController looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
+type projectController struct {
 	Here     *resources.Host
 	Registry *registry.Registry
 	Attached *attached.Controller
@@ -37,14 +37,14 @@ type Controller struct {
 }
 
 // list returns the containers of all projects, as they were at most maxAge ago.
-func (c *Controller) list(ctx context.Context, maxAge time.Duration) (project.Containers, error) {
+func (c *projectController) list(ctx context.Context, maxAge time.Duration) (project.Containers, error) {
 	c.mu.Lock()
 	all, isRecent := c.all, time.Since(c.listedAt) < maxAge
 	c.mu.Unlock()
 	if isRecent {
 		return all, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, services.askTimeout)
 	defer cancel()
 	all, err := project.List(ctx)
 	if err == nil {
@@ -56,7 +56,7 @@ func (c *Controller) list(ctx context.Context, maxAge time.Duration) (project.Co
 }
 
 // Runs reports whether a container runs under the name of an ended member's.
-func (c *Controller) Runs(ctx context.Context, r records.Record) bool {
+func (c *projectController) Runs(ctx context.Context, r records.Record) bool {
 	_, name := r.Place.Project()
 	if name == "" {
 		return false
@@ -66,7 +66,7 @@ func (c *Controller) Runs(ctx context.Context, r records.Record) bool {
 }
 
 // Describe completes the Project of a status. It does not wait for docker.
-func (c *Controller) Describe(st workload.Status) {
+func (c *projectController) Describe(st workload.Status) {
 	if st.Project == nil {
 		return
 	}
@@ -92,7 +92,7 @@ func (c *Controller) Describe(st workload.Status) {
 }
 
 // Lacks says what a member that has just started lacks before those that depend on it may start, or "".
-func (c *Controller) Lacks(ctx context.Context, r records.Record) string {
+func (c *projectController) Lacks(ctx context.Context, r records.Record) string {
 	own, name := r.Place.Project()
 	if name == "" {
 		return ""

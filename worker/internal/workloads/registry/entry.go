@@ -31,7 +31,7 @@ type Entry struct {
 	troubleSince time.Time
 
 	// These keep their last measurements for Status.
-	memory memory.Gauge
+	memory memory.MemoryGauge
 	cpu    cgroup.Meter
 	stale  programs.StaleGauge
 }

@@ -14,8 +14,8 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// RetryEvery is the pause between the attempts of a background task that must succeed in the end.
-const RetryEvery = time.Second
+// retryEvery is the pause between the attempts of a background task that must succeed in the end.
+const retryEvery = time.Second
 
 // Registry holds an Entry for each workload that this worker has dealt with. It is safe for concurrent use.
 type Registry struct {
@@ -32,8 +32,8 @@ type Registry struct {
 	all map[string]*Entry
 }
 
-// New returns the registry of the workloads whose records are in here.Store.
-func New(here *resources.Host) *Registry {
+// newRegistry returns the registry of the workloads whose records are in here.Store.
+func newRegistry(here *resources.Host) *Registry {
 	reg := &Registry{Boot: bootID(), here: here, all: map[string]*Entry{}}
 	reg.ctx, reg.cancel = context.WithCancel(context.Background())
 	return reg

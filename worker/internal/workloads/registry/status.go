@@ -86,7 +86,7 @@ func (e *Entry) Status() workload.Status {
 	resident := int64(0)
 	var pids []int
 	var groups []cgroup.Group
-	for _, t := range drivers.For(r.Spec).Inspector.Trees(r) {
+	for _, t := range drivers.Driver(r.Spec).Inspector.Trees(r) {
 		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
 		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
 	}

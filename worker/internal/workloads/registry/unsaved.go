@@ -15,7 +15,7 @@ func (e *Entry) KeepLocked(r records.Record) {
 	}
 	e.reg.here.Log.Error("a workload's state could not be saved; retrying", "workload", e.Name, "error", err)
 	e.reg.Go(func() {
-		for saved := false; !saved && wait.Sleep(e.reg.Context(), RetryEvery); { // there is no event to wait for
+		for saved := false; !saved && wait.Sleep(e.reg.Context(), retryEvery); { // there is no event to wait for
 			_ = e.WithLock(e.reg.Context(), func() error {
 				saved = e.saveLocked() == nil
 				e.unsaved.Store(!saved)

@@ -9,9 +9,9 @@ import (
 	"drover/worker/internal/tree/pids"
 )
 
-// PlanPids gives an incoming tree a pid namespace if one of its pids is taken. Else it keeps new processes, including
+// planPids gives an incoming tree a pid namespace if one of its pids is taken. Else it keeps new processes, including
 // the keeper and CRIU, from taking them.
-func PlanPids(log *slog.Logger, r *records.Record, wanted []int) {
+func planPids(log *slog.Logger, r *records.Record, wanted []int) {
 	if len(wanted) == 0 {
 		return
 	}
@@ -22,21 +22,21 @@ func PlanPids(log *slog.Logger, r *records.Record, wanted []int) {
 		taken = taken || pids.AnyInUse(wanted) // the counter may have reached them since it was read
 	}
 	if taken && fit {
-		r.Place.PidCounter = pidns.Counter(wanted)
+		r.Place.PidCounter = pidns.NamespaceCounter(wanted)
 	}
 	if err != nil {
 		log.Warn("new processes may take an incoming tree's pids", "error", err)
 	}
 }
 
-// planPids is PlanPids for a restore. A trial always gets a namespace if it can: a move or a recovery may need the same pids
+// planPids is planPids for a restore. A trial always gets a namespace if it can: a move or a recovery may need the same pids
 // meanwhile.
 func (rs *Restorer) planPids(r *records.Record, wanted []int) {
 	if rs.IsTrial && inject.Supported && len(wanted) > 0 {
 		if here, err := pids.Read(); err == nil && here.FitInNamespace(wanted) {
-			r.Place.PidCounter = pidns.Counter(wanted)
+			r.Place.PidCounter = pidns.NamespaceCounter(wanted)
 			return
 		}
 	}
-	PlanPids(rs.Log, r, wanted)
+	planPids(rs.Log, r, wanted)
 }

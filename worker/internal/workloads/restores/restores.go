@@ -35,7 +35,7 @@ type Restorer struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Attached *attached.Controller
 	Servers  *servers.Book
@@ -106,7 +106,7 @@ func (rs *Restorer) RestoreAs(
 	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
 		return workload.Status{}, err
 	}
-	if err := services.CheckNotRunning(ctx, old); err != nil {
+	if err := services.checkNotRunning(ctx, old); err != nil {
 		return workload.Status{}, err
 	}
 	r := records.Record{
@@ -124,7 +124,7 @@ func (rs *Restorer) RestoreAs(
 	if rs.IsTrial {
 		stored.Needs = images.Needs
 	}
-	localNotes, localDone, err := rs.Local.Restore(ctx, r, joint.From(ctx).Names(), stored)
+	localNotes, localDone, err := rs.Local.Restore(ctx, r, joint.RestoreMemberOf(ctx).Names(), stored)
 	defer localDone()
 	if rs.ForDrill != nil {
 		err = rs.ForDrill(ctx, stored)
@@ -135,14 +135,14 @@ func (rs *Restorer) RestoreAs(
 	attachedNotes = append(attachedNotes, localNotes...)
 	var installed resources.Undo
 	defer installed.Run(ctx, rs.Log)
-	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
+	if err := drivers.Driver(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Cold: m.FilesOnly, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
 		service.Container = &c.Needs
 	}
-	if err := drivers.For(r.Spec).Target.ExpectService(ctx, rs.Here, &r, service); err != nil {
+	if err := drivers.Driver(r.Spec).Target.ExpectService(ctx, rs.Here, &r, service); err != nil {
 		return workload.Status{}, err
 	}
 	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
@@ -173,9 +173,9 @@ func (rs *Restorer) RestoreAs(
 		if err := rs.Access.Arrive(ctx, r.Spec, m.Firewall, nil); err != nil {
 			return err
 		}
-		rs.Servers.Arrive(name, m.Servers, joint.From(ctx).Names())
-		x := snapshot.Restoration{Host: rs.Here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
-		if x.Set = joint.From(ctx); m.FilesOnly {
+		rs.Servers.Arrive(name, m.Servers, joint.RestoreMemberOf(ctx).Names())
+		x := snapshot.Restoration{Host: rs.Here, Driver: drivers.Driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
+		if x.Set = joint.RestoreMemberOf(ctx); m.FilesOnly {
 			err = rs.startAfresh(ctx, x, r, u)
 		} else {
 			err = x.Run(ctx, r, u, final)
@@ -202,7 +202,7 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	installed.Keep()
-	joint.From(ctx).End(nil)
+	joint.RestoreMemberOf(ctx).End(nil)
 	rs.Follower.Supervise(e)
 	st := e.Status()
 	st.Notes = slices.Concat(notes, attachedNotes)

@@ -48,15 +48,15 @@ type Book struct {
 
 	mu        sync.Mutex
 	clients   map[string]*client
-	watch     *connects.Watch // nil while the host has no workloads
-	isRemoved bool            // no earlier worker's programs are attached
-	failure   error           // of the last attempt to make watch
+	watch     *connects.connectWatch // nil while the host has no workloads
+	isRemoved bool                   // no earlier worker's programs are attached
+	failure   error                  // of the last attempt to make watch
 	retryAt   time.Time
 	listeners listeners
 	// handedBack are the workloads whose release or removal is under way.
 	handedBack []string
-	askedAt    map[connects.Attempt]time.Time
-	refusedAt  map[connects.Attempt]time.Time
+	askedAt    map[connects.connectAttempt]time.Time
+	refusedAt  map[connects.connectAttempt]time.Time
 }
 
 // client is what a host stores of one workload.
@@ -73,7 +73,7 @@ type client struct {
 func New(here *resources.Host, host string) *Book {
 	return &Book{
 		here: here, host: host, clients: map[string]*client{},
-		askedAt: map[connects.Attempt]time.Time{}, refusedAt: map[connects.Attempt]time.Time{},
+		askedAt: map[connects.connectAttempt]time.Time{}, refusedAt: map[connects.connectAttempt]time.Time{},
 	}
 }
 
@@ -142,7 +142,7 @@ func (b *Book) Check(context.Context) (problems []reason.Reason) {
 	all := b.here.Store.All()
 	for _, r := range all {
 		for _, s := range b.barredLocked(r, all) {
-			if time.Since(b.refusedAt[connects.Attempt{Client: r.Spec.Name, At: s.At}]) < reportedFor {
+			if time.Since(b.refusedAt[connects.connectAttempt{Client: r.Spec.Name, At: s.At}]) < reportedFor {
 				problems = append(problems, problemOf(r.Spec, s, b.watch == nil || b.watch.BarsUnix))
 			}
 		}
@@ -166,7 +166,7 @@ func (b *Book) change(f func()) {
 
 func (b *Book) updateLocked() error {
 	all := b.here.Store.All()
-	rules := connects.Rules{Clients: map[string]string{}}
+	rules := connects.connectRules{Clients: map[string]string{}}
 	var partedUnits []string
 	for _, r := range all {
 		c := b.clientLocked(r.Spec.Name)
@@ -184,7 +184,7 @@ func (b *Book) updateLocked() error {
 			}
 		}
 		for _, s := range b.barredLocked(r, all) {
-			rules.Barred = append(rules.Barred, connects.Attempt{Client: r.Spec.Name, At: s.At})
+			rules.Barred = append(rules.Barred, connects.connectAttempt{Client: r.Spec.Name, At: s.At})
 			if unit := r.Service.UnitName(); unit != "" && isHere(r) {
 				partedUnits = append(partedUnits, unit)
 			}
@@ -203,20 +203,20 @@ func (b *Book) barredLocked(r records.Record, all []records.Record) []workerapi.
 }
 
 // setLocked gives the kernel the rules. A host without workloads has no programs.
-func (b *Book) setLocked(rules connects.Rules) error {
+func (b *Book) setLocked(rules connects.connectRules) error {
 	switch {
 	case len(rules.Clients) == 0 && b.isRemoved:
 		return nil
 	case len(rules.Clients) == 0:
 		b.closeLocked()
-		err := connects.Remove(b.here.Mount, b.here.RunDir)
+		err := connects.removeConnectWatch(b.here.Mount, b.here.RunDir)
 		b.isRemoved = err == nil
 		return err
 	case b.watch != nil:
 		return b.watch.Set(rules)
 	case time.Now().After(b.retryAt):
 		b.isRemoved = false
-		if b.watch, b.failure = connects.Open(b.here.Mount, b.here.RunDir, rules); b.failure != nil {
+		if b.watch, b.failure = connects.openConnectWatch(b.here.Mount, b.here.RunDir, rules); b.failure != nil {
 			b.retryAt = time.Now().Add(askAgainAfter)
 		}
 	}
@@ -227,21 +227,21 @@ func (b *Book) setLocked(rules connects.Rules) error {
 }
 
 // recordLocked finds out whom the clients have reached.
-func (b *Book) recordLocked(seen []connects.Seen, all []records.Record) {
-	maps.DeleteFunc(b.askedAt, func(_ connects.Attempt, at time.Time) bool { return time.Since(at) > askAgainAfter })
-	maps.DeleteFunc(b.refusedAt, func(_ connects.Attempt, at time.Time) bool { return time.Since(at) > reportedFor })
+func (b *Book) recordLocked(seen []connects.connectSeen, all []records.Record) {
+	maps.DeleteFunc(b.askedAt, func(_ connects.connectAttempt, at time.Time) bool { return time.Since(at) > askAgainAfter })
+	maps.DeleteFunc(b.refusedAt, func(_ connects.connectAttempt, at time.Time) bool { return time.Since(at) > reportedFor })
 	search := b.listeners.search(b.here.Mount, b.host, all)
 	for _, attempt := range seen {
 		if attempt.Barred {
-			b.refusedAt[attempt.Attempt] = time.Now()
-		} else if b.askedAt[attempt.Attempt].IsZero() && b.askLocked(search, attempt.Attempt) {
-			b.askedAt[attempt.Attempt] = time.Now()
+			b.refusedAt[attempt.connectAttempt] = time.Now()
+		} else if b.askedAt[attempt.connectAttempt].IsZero() && b.askLocked(search, attempt.connectAttempt) {
+			b.askedAt[attempt.connectAttempt] = time.Now()
 		}
 	}
 }
 
 // askLocked records who listens where a client has connected to, and reports whether anybody does.
-func (b *Book) askLocked(search *search, attempt connects.Attempt) bool {
+func (b *Book) askLocked(search *search, attempt connects.connectAttempt) bool {
 	s, listens := search.serverAt(b.here.Store.Get(attempt.Client), attempt.At)
 	if !listens {
 		return false
@@ -298,7 +298,7 @@ func (b *Book) Of(name string) []workerapi.LocalServer {
 	return slices.Clone(b.clientLocked(name).Servers)
 }
 
-// All implements peers.Memory. It asks again about the servers that are no workloads: they may have been adopted, or
+// All implements peers.PeerMemory. It asks again about the servers that are no workloads: they may have been adopted, or
 // have ended.
 func (b *Book) All() map[string][]workerapi.LocalServer {
 	byClient := map[string][]workerapi.LocalServer{}
@@ -307,7 +307,7 @@ func (b *Book) All() map[string][]workerapi.LocalServer {
 		search := b.listeners.search(b.here.Mount, b.host, b.here.Store.All())
 		for name, c := range b.clients {
 			for _, s := range slices.Clone(c.Servers) {
-				if s.Host == b.host && b.here.Store.Get(name).Alive() && !b.askLocked(search, connects.Attempt{Client: name, At: s.At}) {
+				if s.Host == b.host && b.here.Store.Get(name).Alive() && !b.askLocked(search, connects.connectAttempt{Client: name, At: s.At}) {
 					c.Servers = slices.DeleteFunc(c.Servers, func(known workerapi.LocalServer) bool { return known == s })
 					clear(b.askedAt)
 				}
@@ -321,7 +321,7 @@ func (b *Book) All() map[string][]workerapi.LocalServer {
 	return byClient
 }
 
-// Note implements peers.Memory.
+// Note implements peers.PeerMemory.
 func (b *Book) Note(name string, found []workerapi.LocalServer) {
 	b.change(func() {
 		c, all := b.clientLocked(name), b.here.Store.All()

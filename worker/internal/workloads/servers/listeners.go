@@ -115,7 +115,7 @@ func isInHostNetwork(r records.Record) bool {
 
 func (s *search) portListener(at netip.AddrPort) uint32 {
 	all, _ := s.tcp() // the next connection asks again
-	for _, spelling := range connects.Spellings(at) {
+	for _, spelling := range connects.addressSpellings(at) {
 		if i := slices.IndexFunc(all, func(l socktab.TCP) bool { return l.Takes(spelling) }); i >= 0 {
 			return all[i].Inode
 		}

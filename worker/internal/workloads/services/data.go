@@ -19,7 +19,7 @@ import (
 // GuardData reports volumes whose data is not in its place, or will not be after a boot. It also keeps the check that
 // systemd makes before each start in step with the records. It moves outdated copies out of their paths. It runs
 // until ctx is done, apart from Guard, because a disk may hang.
-func (sc *Controller) GuardData(ctx context.Context) {
+func (sc *managerController) GuardData(ctx context.Context) {
 	g := &guard{services: sc}
 	sc.Drift.Watch(ctx, "data", func(ctx context.Context) (problems []reason.Reason) {
 		if err := g.moveOutdated(ctx); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // DisarmLocked stops the service manager from starting r's program. ends is true if the tree is about to be ended. The
 // caller holds the workload's lock.
-func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends bool) error {
+func (sc *managerController) DisarmLocked(ctx context.Context, r *records.Record, ends bool) error {
 	if r.HasEnded() && r.Stopping == records.ByOrder && r.Service.IsDisarmedForStop() { // processes may still be saving
 		return sc.DisarmForStopLocked(ctx, r, ends)
 	}
@@ -21,11 +21,11 @@ func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends 
 }
 
 // DisarmForStopLocked is DisarmLocked for a unit that systemd is about to stop with the unit's own commands.
-func (sc *Controller) DisarmForStopLocked(ctx context.Context, r *records.Record, ends bool) error {
+func (sc *managerController) DisarmForStopLocked(ctx context.Context, r *records.Record, ends bool) error {
 	return sc.disarmLocked(ctx, r, ends, r.Service.DisarmForStop)
 }
 
-func (sc *Controller) disarmLocked(ctx context.Context, r *records.Record, ends bool, disarm func(context.Context) error) error {
+func (sc *managerController) disarmLocked(ctx context.Context, r *records.Record, ends bool, disarm func(context.Context) error) error {
 	if r.Service.Name == "" {
 		return nil
 	}
@@ -43,23 +43,23 @@ func (sc *Controller) disarmLocked(ctx context.Context, r *records.Record, ends 
 }
 
 // BlockStarts keeps people from starting a disarmed container by hand: drover would not follow that tree.
-func (sc *Controller) BlockStarts(r records.Record) {
+func (sc *managerController) BlockStarts(r records.Record) {
 	if r.Service.IsUnit() { // its drop-in does that
 		return
 	}
-	if err := drivers.For(r.Spec).Guard.BlockStarts(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := drivers.Driver(r.Spec).Guard.BlockStarts(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		sc.Log.Warn("a stopped service can still be started by hand", "workload", r.Spec.Name, "error", err)
 	}
 }
 
 // KeepDown stops a service that was to stay down, if its manager has started it again nevertheless.
-func (sc *Controller) KeepDown(ctx context.Context, r records.Record) {
+func (sc *managerController) KeepDown(ctx context.Context, r records.Record) {
 	if !r.Service.Ends || !r.Service.Disarmed {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if now, err := StatusAfterExit(ctx, r); err == nil && (now.Up || now.Coming) {
+	if now, err := statusAfterExit(ctx, r); err == nil && (now.Up || now.Coming) {
 		if err := r.Service.Stop(ctx); err != nil {
 			sc.Log.Warn("a service that is to stay down has not stopped yet", "workload", r.Spec.Name, "error", err)
 		}
@@ -69,21 +69,21 @@ func (sc *Controller) KeepDown(ctx context.Context, r records.Record) {
 // DisarmIdleLocked disarms a service that must not run here, because a tree of its workload is about to be restored. It
 // fails if the manager runs it, or has begun to start it. The caller holds e's lock, and undoes the disarming after an
 // error.
-func (sc *Controller) DisarmIdleLocked(ctx context.Context, r *records.Record) error {
+func (sc *managerController) DisarmIdleLocked(ctx context.Context, r *records.Record) error {
 	if r.Service.Name == "" {
 		return nil
 	}
 	if err := sc.DisarmLocked(ctx, r, false); err != nil {
 		return err
 	}
-	return CheckNotRunning(ctx, *r)
+	return checkNotRunning(ctx, *r)
 }
 
 // RetireLocked keeps this host from starting a workload whose tree has ended, until it gets a new epoch. It stops a
 // tree that the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the
 // workload's lock.
-func (sc *Controller) RetireLocked(ctx context.Context, r *records.Record, why string) error {
-	d, was := drivers.For(r.Spec), r.Service
+func (sc *managerController) RetireLocked(ctx context.Context, r *records.Record, why string) error {
+	d, was := drivers.Driver(r.Spec), r.Service
 	if d.Guard.Renew(ctx, sc.Here, r); was.Pinned && was.Name != r.Service.Name {
 		if err := errors.Join(r.Service.Pin(ctx), was.Unpin(ctx)); err != nil {
 			return err

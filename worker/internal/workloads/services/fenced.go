@@ -22,9 +22,9 @@ func isFencedButArmed(r records.Record) bool {
 
 // DisarmFencedLocked disarms the service of e's fenced tree, also if the record cannot be saved. After a failure the
 // guard tries again. The caller holds e's lock.
-func (sc *Controller) DisarmFencedLocked(ctx context.Context, e *registry.Entry) error {
+func (sc *managerController) DisarmFencedLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
-	err := drivers.For(r.Spec).Guard.Relinquish(r)
+	err := drivers.Driver(r.Spec).Guard.Relinquish(r)
 	if r.Service.Name == "" {
 		return err
 	}

@@ -24,16 +24,16 @@ import (
 // restored /etc. The guard compares that with the records every second, and repairs it.
 
 const (
-	// reportAfter is how long a problem lasts before it is reported. systemd does not answer while it restarts, and it
+	// reportUnguardedAfter is how long a problem lasts before it is reported. systemd does not answer while it restarts, and it
 	// notices the end of a tree late.
-	reportAfter = 2 * drift.Every
-	// lockTimeout is how long the guard waits for a workload's lock. Whoever has it may be changing the same files.
-	lockTimeout = drift.Every / 4
+	reportUnguardedAfter = 2 * drift.DriftEvery
+	// guardLockTimeout is how long the guard waits for a workload's lock. Whoever has it may be changing the same files.
+	guardLockTimeout = drift.DriftEvery / 4
 )
 
 // guard checks the services of all records. One goroutine uses it.
 type guard struct {
-	services *Controller
+	services *managerController
 	of       map[string]*guarded // by workload
 }
 
@@ -45,7 +45,7 @@ type guarded struct {
 }
 
 // Guard runs the guard until ctx is done.
-func (sc *Controller) Guard(ctx context.Context) {
+func (sc *managerController) Guard(ctx context.Context) {
 	g := &guard{services: sc, of: map[string]*guarded{}}
 	sc.Drift.Watch(ctx, "services", g.check)
 }
@@ -90,7 +90,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 			problems = append(problems, drift.Unrepaired("what keeps the fenced copy of service "+r.Spec.Name+" from restarting", err))
 		}
 		if err := g.pinName(ctx, r, all); err != nil {
-			problems = append(problems, drift.Unrepaired("what keeps a new container of service "+r.Spec.Name+" from starting", startguard.Errno(err)))
+			problems = append(problems, drift.Unrepaired("what keeps a new container of service "+r.Spec.Name+" from starting", startguard.PlainErrno(err)))
 		}
 		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
 			delete(g.of, r.Spec.Name)
@@ -98,13 +98,13 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		}
 		w := cmp.Or(g.of[r.Spec.Name], &guarded{})
 		g.of[r.Spec.Name] = w
-		if g.checkOne(ctx, w, r); w.problem != nil && time.Since(w.since) >= reportAfter {
+		if g.checkOne(ctx, w, r); w.problem != nil && time.Since(w.since) >= reportUnguardedAfter {
 			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", w.problem))
 		}
 	}
 	if len(g.of) > 0 && supervisor.Booted() {
 		if err := supervisor.ExpireTokensAtBoot(); err != nil {
-			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", startguard.Errno(err)))
+			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", startguard.PlainErrno(err)))
 		}
 	}
 	return problems
@@ -145,9 +145,9 @@ func (g *guard) passToSuccessor(ctx context.Context, r records.Record, all []rec
 }
 
 // tryLocking calls f with a workload's present record under its lock. It does nothing if the lock is not free within
-// lockTimeout.
+// guardLockTimeout.
 func (g *guard) tryLocking(ctx context.Context, name string, f func(*registry.Entry, records.Record)) {
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	ctx, cancel := context.WithTimeout(ctx, guardLockTimeout)
 	defer cancel()
 	e := g.services.Registry.Entry(name)
 	if unlock, err := e.Lock(ctx); err == nil {
@@ -160,7 +160,7 @@ func (g *guard) tryLocking(ctx context.Context, name string, f func(*registry.En
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.services.Registry.Boot), drivers.For(r.Spec).Guard.Guarded(r)
+	want, c := restraintOf(r, g.services.Registry.Boot), drivers.Driver(r.Spec).Guard.Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.blocked && startguard.LacksBlock(*c)) && !(want.Pinned && startguard.LacksPin(*c))) {
 		w.problem = nil
 		return
@@ -180,7 +180,7 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 	if _, has := successor(r, g.services.Here.Store.All()); has {
 		return nil
 	}
-	if c := drivers.For(r.Spec).Guard.Guarded(r); c != nil {
+	if c := drivers.Driver(r.Spec).Guard.Guarded(r); c != nil {
 		changed, runs, err = repairContainer(ctx, *c, want)
 	} else if !w.unit.Holds(ctx, want.Restraint) {
 		changed, runs, err = w.unit.Repair(ctx, want.Restraint)
@@ -194,19 +194,19 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 	if r.HasEnded() {
 		g.services.KeepDown(ctx, r)
 	}
-	return StartedMeanwhile(r)
+	return startedMeanwhile(r)
 }
 
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
 func repairContainer(ctx context.Context, c container.Container, want restraint) (changed, runs bool, err error) {
 	if want.blocked && startguard.LacksBlock(c) {
-		changed, err = true, managers.For(want.Manager).Runner.BlockStarts(c)
+		changed, err = true, managers.ManagerOf(want.Manager).Runner.BlockStarts(c)
 	}
 	if err == nil && want.Pinned && startguard.LacksPin(c) {
 		changed, err = true, startguard.WritePin(c)
 	}
 	if err != nil {
-		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, startguard.Errno(err)).
+		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, startguard.PlainErrno(err)).
 			WithNext("let the worker write below /etc and in the directories of %s", want.Manager)
 	}
 	if want.Idle {
@@ -215,9 +215,9 @@ func repairContainer(ctx context.Context, c container.Container, want restraint)
 	return changed, runs, err
 }
 
-// StartedMeanwhile returns the problem that r's service runs. One whose workload has left is not stopped: somebody may
+// startedMeanwhile returns the problem that r's service runs. One whose workload has left is not stopped: somebody may
 // have put it back into use on purpose.
-func StartedMeanwhile(r records.Record) error {
+func startedMeanwhile(r records.Record) error {
 	unit := r.Service.UnitName()
 	stop := "systemctl stop " + workload.ShellWord(unit)
 	if unit == "" {

@@ -36,7 +36,7 @@ func (g *guard) ownsName(r records.Record, c container.Container, all []records.
 
 // namedContainer returns the container that is guarded for r, with the name by which its successor is found.
 func namedContainer(r records.Record) (c container.Container, has bool) {
-	guarded := drivers.For(r.Spec).Guard.Guarded(r)
+	guarded := drivers.Driver(r.Spec).Guard.Guarded(r)
 	if guarded == nil {
 		return c, false
 	}

@@ -20,7 +20,7 @@ import (
 
 // RearmLeftBehind lets a unit start again that has stayed disarmed since its workload left this host. The data here may
 // be old, so without req.Confirm it only reports when that was last changed. With it, the data returns to its paths.
-func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+func (sc *managerController) RearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	if req.Unit == "" || len(req.Unit) > 255 || strings.ContainsAny(req.Unit, "/\x00") {
 		return out, errs.New(errs.Invalid, "%.80q names no unit", req.Unit)
 	}
@@ -80,7 +80,7 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 
 // LastChanges returns when a file was last written in each of the directories. For one that no workload of this host
 // uses, its outdated copy counts.
-func (sc *Controller) LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+func (sc *managerController) LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
 	for _, dir := range dirs {
 		at := dir
 		if old, has := resources.OutdatedOn(sc.Here).Latest(dir); has && (!files.Exists(dir) || sc.Here.UserOf("", dir) == "") {

@@ -8,7 +8,7 @@ import (
 
 // Pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
 // workload may have been recovered on another host, without this host knowing.
-func (sc *Controller) Pin(ctx context.Context, name string) error {
+func (sc *managerController) Pin(ctx context.Context, name string) error {
 	e, unknown := sc.Registry.Listed(name)
 	if unknown != nil || e.Record().Service.Name == "" {
 		return nil // nothing of it starts here
@@ -33,7 +33,7 @@ func (sc *Controller) Pin(ctx context.Context, name string) error {
 }
 
 // Unpin lets boots start a local workload's service again, once it no longer gets restore points.
-func (sc *Controller) Unpin(ctx context.Context, name string) error {
+func (sc *managerController) Unpin(ctx context.Context, name string) error {
 	e, err := sc.Registry.Listed(name)
 	if err != nil || !e.Record().Service.Pinned {
 		return nil // a workload that is not here has nothing pinned

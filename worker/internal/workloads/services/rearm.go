@@ -18,7 +18,7 @@ import (
 
 // RearmLocked gives a service that is marked records.Service.Returns back to its manager, together with its tree if it
 // has one. If the manager would have restarted the service while it was disarmed, a start becomes due.
-func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error {
+func (sc *managerController) RearmLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
 	s := r.Service
 	if !s.Returns || r.State == workload.Fenced { // the guard disarms that one again
@@ -64,7 +64,7 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 	}
 	state, err := s.Rearm(ctx)
 	if err == nil && r.HasEnded() { // its container may have been removed
-		err = startguard.Reinstate(drivers.For(r.Spec).Guard.Guarded(r))
+		err = startguard.ReinstateStarts(drivers.Driver(r.Spec).Guard.Guarded(r))
 	}
 	if err != nil {
 		return err
@@ -84,11 +84,11 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 }
 
 // unrecordedExit returns the exit of r's tree if that has ended while e was locked, and no answer otherwise.
-func (sc *Controller) unrecordedExit(ctx context.Context, e *registry.Entry, r records.Record) (exit restart.Answer[restart.Exit]) {
+func (sc *managerController) unrecordedExit(ctx context.Context, e *registry.Entry, r records.Record) (exit restart.Answer[restart.Exit]) {
 	if !r.Alive() || !resources.GonePid(r.Pid) && resources.SameProcess(r.Pid, r.Birth) {
 		return exit
 	}
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s, err := sc.Keepers.AwaitEnd(ctx, e, r.Pid, r.Birth)
 	if err != nil { // only its first thread has ended
@@ -99,7 +99,7 @@ func (sc *Controller) unrecordedExit(ctx context.Context, e *registry.Entry, r r
 
 // handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
 // manager owns the tree.
-func (sc *Controller) handToManager(ctx context.Context, e *registry.Entry, r *records.Record) (bool, error) {
+func (sc *managerController) handToManager(ctx context.Context, e *registry.Entry, r *records.Record) (bool, error) {
 	owns, err := r.Service.Owns(ctx, r.Pid)
 	if err != nil {
 		return false, err
@@ -133,7 +133,7 @@ type failedTakeOver struct {
 }
 
 // takeOverProblem returns the problem that r's tree runs unsupervised. The follower keeps trying meanwhile.
-func (sc *Controller) takeOverProblem(r records.Record) (reason.Reason, bool) {
+func (sc *managerController) takeOverProblem(r records.Record) (reason.Reason, bool) {
 	value, _ := sc.notTakenOver.Load(r.Spec.Name)
 	failed, has := value.(failedTakeOver)
 	if !has || failed.pid != r.Pid || !r.Alive() || !r.Service.Returns {

@@ -23,27 +23,27 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// Controller disarms, pins and rearms the services of a host's workloads.
-type Controller struct {
+// managerController disarms, pins and rearms the services of a host's workloads.
+type managerController struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
 	Keepers  *keepers.Keepers
 
 	// Drift runs periodic checks, and reports what they cannot repair. It may be nil.
-	Drift *drift.Board
+	Drift *drift.DriftBoard
 
 	notTakenOver sync.Map // a failedTakeOver, by workload
 }
 
-// AskTimeout bounds a question to a service manager.
-const AskTimeout = 5 * time.Second
+// askTimeout bounds a question to a service manager.
+const askTimeout = 5 * time.Second
 
 // noticedWithin is how long docker may take to notice an exit. It never notices one that the container's shim has missed.
 const noticedWithin = 3 * time.Second
 
-// StatusAfterExit returns what the manager says of r's service, once the manager has noticed the exit of r's tree.
-func StatusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, error) {
+// statusAfterExit returns what the manager says of r's service, once the manager has noticed the exit of r's tree.
+func statusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, error) {
 	for begun := time.Now(); ; {
 		now, err := r.Service.Now(ctx)
 		lags := now.Main == r.Pid || now.Ending && time.Since(begun) < noticedWithin
@@ -53,8 +53,8 @@ func StatusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, err
 	}
 }
 
-// CheckNotRunning fails if the manager of r's service runs it or is starting it.
-func CheckNotRunning(ctx context.Context, r records.Record) error {
+// checkNotRunning fails if the manager of r's service runs it or is starting it.
+func checkNotRunning(ctx context.Context, r records.Record) error {
 	if r.Service.Name == "" {
 		return nil
 	}

@@ -25,14 +25,14 @@ func isPrompt(pid int) bool {
 	return err == nil && !slices.ContainsFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") }) // no script, and no -c
 }
 
-// hangUp is StopProgram for such a shell. It stops the programs that were started there, and then ends the shell as the
+// hangUp is stopProgram for such a shell. It stops the programs that were started there, and then ends the shell as the
 // loss of its terminal would.
 func hangUp(ctx context.Context, r records.Record, shell int, overdue func() bool) (deaf bool, err error) {
 	if err := stopWrapped(ctx, r, unix.SIGTERM, shell, overdue); err != nil || overdue() {
 		return false, err
 	}
-	if err := SendToRoot(r, unix.SIGHUP); err != nil || endsSoon(ctx, r) || ctx.Err() != nil {
+	if err := sendToRoot(r, unix.SIGHUP); err != nil || endsSoon(ctx, r) || ctx.Err() != nil {
 		return true, cmp.Or(err, ctx.Err())
 	}
-	return true, SendToRoot(r, unix.SIGKILL)
+	return true, sendToRoot(r, unix.SIGKILL)
 }

@@ -1,5 +1,5 @@
 // Package signals sends signals to the processes of a workload, without hitting a process that has reused a pid. Start
-// with StopProgram.
+// with stopProgram.
 package signals
 
 import (
@@ -22,15 +22,15 @@ import (
 // inits names the minimal init programs of containers. They only pass signals on to their first child, and end with it.
 var inits = []string{"docker-init", "podman-init", "catatonit", "tini", "dumb-init"}
 
-// checkEvery is how often a process is checked for its end.
-const checkEvery = 10 * time.Millisecond
+// endCheckEvery is how often a process is checked for its end.
+const endCheckEvery = 10 * time.Millisecond
 
 // endsWithin is how long a process that handles no stop signal gets to end by itself.
 const endsWithin = time.Second
 
-// StopProgram sends the stop signal to a command or a container. The kernel drops a signal for a pid 1 that has no
+// stopProgram sends the stop signal to a command or a container. The kernel drops a signal for a pid 1 that has no
 // handler; such a root is killed instead, and deaf is true. overdue reports whether the time for the stop is up.
-func StopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue func() bool) (deaf bool, err error) {
+func stopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue func() bool) (deaf bool, err error) {
 	command := r.Pid
 	if root, _ := proc.Stat(r.Pid); r.Spec.Init || slices.Contains(inits, root.Comm) {
 		if children := proc.Children(r.Pid); len(children) > 0 { // orphans come later in the list
@@ -41,19 +41,19 @@ func StopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue
 		return hangUp(ctx, r, command, overdue)
 	}
 	if handles(command, sig) {
-		return false, SendToRoot(r, sig)
+		return false, sendToRoot(r, sig)
 	}
 	if err := stopWrapped(ctx, r, sig, command, overdue); err != nil || overdue() {
 		return false, err
 	}
 	spared := command == r.Pid && proc.InnerPid(r.Pid) == 1 && !inMask(proc.Status(r.Pid), "SigIgn", sig)
-	if err := SendToRoot(r, sig); err != nil || !spared || endsSoon(ctx, r) || handles(r.Pid, sig) {
+	if err := sendToRoot(r, sig); err != nil || !spared || endsSoon(ctx, r) || handles(r.Pid, sig) {
 		return false, err
 	}
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
-	return true, SendToRoot(r, unix.SIGKILL)
+	return true, sendToRoot(r, unix.SIGKILL)
 }
 
 // stopWrapped stops the programs below a command, such as a shell without exec, that handle the signal. It returns when
@@ -68,11 +68,11 @@ func stopWrapped(ctx context.Context, r records.Record, sig unix.Signal, command
 		}
 	}
 	for _, p := range wrapped {
-		if err := SendToRoot(p, sig); err != nil {
+		if err := sendToRoot(p, sig); err != nil {
 			return err
 		}
 	}
-	if wait.Until(ctx, checkEvery, func() bool { return !slices.ContainsFunc(wrapped, RootLives) || overdue() }) && len(wrapped) > 0 {
+	if wait.Until(ctx, endCheckEvery, func() bool { return !slices.ContainsFunc(wrapped, rootLives) || overdue() }) && len(wrapped) > 0 {
 		endsSoon(ctx, r) // a wrapper that ends by itself passes their exit status on
 	}
 	return ctx.Err()
@@ -82,7 +82,7 @@ func stopWrapped(ctx context.Context, r records.Record, sig unix.Signal, command
 func endsSoon(ctx context.Context, r records.Record) bool {
 	ctx, cancel := context.WithTimeout(ctx, endsWithin)
 	defer cancel()
-	return wait.Until(ctx, checkEvery, func() bool { return !RootLives(r) })
+	return wait.Until(ctx, endCheckEvery, func() bool { return !rootLives(r) })
 }
 
 // handles reports whether a process catches a signal, or may be waiting for it. sigwait(3) unblocks it meanwhile.
@@ -99,8 +99,8 @@ func inMask(status proc.Fields, mask string, sig unix.Signal) bool {
 	return sig > 0 && status.Bits(mask)>>(sig-1)&1 != 0
 }
 
-// SendToRoot sends a signal to the root of r's tree, unless that has ended.
-func SendToRoot(r records.Record, sig unix.Signal) error {
+// sendToRoot sends a signal to the root of r's tree, unless that has ended.
+func sendToRoot(r records.Record, sig unix.Signal) error {
 	fd, err := unix.PidfdOpen(r.Pid, 0)
 	if err != nil {
 		return nil // it has ended
@@ -116,7 +116,7 @@ func SendToRoot(r records.Record, sig unix.Signal) error {
 	return nil
 }
 
-// RootLives reports whether the root of r's tree is still there.
-func RootLives(r records.Record) bool {
+// rootLives reports whether the root of r's tree is still there.
+func rootLives(r records.Record) bool {
 	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid)
 }

@@ -213,7 +213,7 @@ func (rc *Reconciler) MigrateRunning(ctx context.Context) (problems []reason.Rea
 
 // unlessBusy calls f with the lock of r's workload, unless somebody else holds that for long.
 func (rc *Reconciler) unlessBusy(ctx context.Context, r records.Record, f func(context.Context, *registry.Entry) error) error {
-	locking, cancel := context.WithTimeout(ctx, drift.Every/4)
+	locking, cancel := context.WithTimeout(ctx, drift.DriftEvery/4)
 	defer cancel()
 	e := rc.Registry.Entry(r.Spec.Name)
 	unlock, busy := e.Lock(locking)
@@ -246,7 +246,7 @@ func (rc *Reconciler) claimUnitLocked(ctx context.Context, e *registry.Entry) er
 		return err
 	}
 	if runs {
-		return services.StartedMeanwhile(r)
+		return services.startedMeanwhile(r)
 	}
 	return rc.Services.DisarmLocked(ctx, &r, false)
 }
@@ -262,9 +262,9 @@ func (rc *Reconciler) addProjectLocked(ctx context.Context, e *registry.Entry) e
 	if !rc.mayLackProject(r) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, services.askTimeout)
 	defer cancel()
-	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
+	if err := drivers.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return err
 	}
 	e.KeepLocked(r)

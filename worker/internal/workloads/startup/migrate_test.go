@@ -96,7 +96,7 @@ func TestTheRecordsOfEveryReleaseAreConvertedInOneStep(t *testing.T) {
 				}
 				had := stored.All()
 				here := &resources.Host{Store: stored, Asides: resources.NewAsides(dir), Drill: true} // a drill leaves systemd alone
-				rc := &Reconciler{Here: here, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: registry.New(here)}
+				rc := &Reconciler{Here: here, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: registry.newRegistry(here)}
 				defer rc.Registry.Close()
 				if err := rc.migrate(t.Context()); err != nil {
 					t.Fatal(err)

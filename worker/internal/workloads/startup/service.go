@@ -30,7 +30,7 @@ func (rc *Reconciler) checkServiceLocked(ctx context.Context, e *registry.Entry)
 
 // repeatCheck calls agreeLocked until it succeeds, or until a start or another migration has taken over from was.
 func (rc *Reconciler) repeatCheck(ctx context.Context, e *registry.Entry, was records.Record) {
-	for e.MayBeArmed.Load() && wait.Sleep(ctx, registry.RetryEvery) { // there is no event to wait for
+	for e.MayBeArmed.Load() && wait.Sleep(ctx, registry.retryEvery) { // there is no event to wait for
 		_ = e.WithLock(ctx, func() error { // it fails only if the worker ends
 			r := e.Record()
 			takenOver := !r.HasEnded() && (r.Epoch != was.Epoch || r.Migration != was.Migration)

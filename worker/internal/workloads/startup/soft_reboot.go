@@ -22,7 +22,7 @@ func (rc *Reconciler) afterSoftRebootLocked(ctx context.Context, e *registry.Ent
 		return
 	}
 	var err error
-	if r.Boot == rc.Registry.Boot && r.Alive() && signals.RootLives(r) { // as a unit with SurviveFinalKillSignal= does
+	if r.Boot == rc.Registry.Boot && r.Alive() && signals.rootLives(r) { // as a unit with SurviveFinalKillSignal= does
 		if r.Migration == "" || r.Role == migration.Target && !r.Probation && !r.Service.Arrives && r.Cold == nil {
 			rc.keepSurvivor(ctx, e, r)
 			return
@@ -30,7 +30,7 @@ func (rc *Reconciler) afterSoftRebootLocked(ctx context.Context, e *registry.Ent
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx) // its migration takes the new boot id for proof of its death
 	}
 	if r.Boot == rc.Registry.Boot && (r.Cold != nil || len(r.Barred) > 0) && r.Role == migration.Target {
-		err = errors.Join(err, rc.Here.Barriers.Lift(traffic.Barrier(rc.Here, r)))
+		err = errors.Join(err, rc.Here.Barriers.Lift(traffic.barrierOf(rc.Here, r)))
 	}
 	kept := r.AddressKept == rc.Registry.Boot
 	if r.AddressKept = ""; r.Boot == rc.Registry.Boot && (r.Alive() || r.Uncleared) {

@@ -26,7 +26,7 @@ type Reconciler struct {
 	Here     *resources.Host
 	Log      *slog.Logger
 	Registry *registry.Registry
-	Services *services.Controller
+	Services *services.managerController
 	Follower *follow.Follower
 	Dumper   *dumps.Dumper
 	Orders   *orders.Executor

@@ -1,7 +1,7 @@
 // Package stops asks a program to end, and waits for that. Cold moves and all of an operator's orders use it.
 //
 // A program that does not end may have data that it cannot save, like a redis on a full disk. So nothing here kills it,
-// and the caller has disarmed its manager in a way that keeps that from killing it too. Start with Stop.
+// and the caller has disarmed its manager in a way that keeps that from killing it too. Start with stopAttempt.
 package stops
 
 import (
@@ -22,16 +22,16 @@ import (
 const (
 	// defaultLimit is how long a program may take to end, unless its service allows more. It is systemd's default.
 	defaultLimit = 90 * time.Second
-	// checkEvery is how often the program is checked for its end, and AskEvery how often systemd is asked about it.
-	checkEvery = 10 * time.Millisecond
-	AskEvery   = 200 * time.Millisecond
+	// stopCheckEvery is how often the program is checked for its end, and AskEvery how often systemd is asked about it.
+	stopCheckEvery = 10 * time.Millisecond
+	AskEvery       = 200 * time.Millisecond
 )
 
-// ErrStillRuns marks the error for a program that was told to stop and has not ended in time.
-var ErrStillRuns = errors.New("it is left running")
+// errStillRuns marks the error for a program that was told to stop and has not ended in time.
+var errStillRuns = errors.New("it is left running")
 
-// Stop is one attempt to have the root of a tree end.
-type Stop struct {
+// stopAttempt is one attempt to have the root of a tree end.
+type stopAttempt struct {
 	Tree     records.Record
 	Settings supervisor.Stopping // of its unit or container, if it has one
 	// BySystemd says that systemd runs the tree as a plain unit, and stops it with that unit's commands.
@@ -41,24 +41,24 @@ type Stop struct {
 }
 
 // Overdue reports whether the time for the stop is up.
-func (s Stop) Overdue() bool {
+func (s stopAttempt) Overdue() bool {
 	return time.Since(s.Began).Abs() > cmp.Or(s.Limit, max(defaultLimit, s.Settings.Limit))
 }
 
-// Tell gives the program the order to stop. deaf is that of signals.StopProgram.
-func (s Stop) Tell(ctx context.Context) (deaf bool, err error) {
+// Tell gives the program the order to stop. deaf is that of signals.stopProgram.
+func (s stopAttempt) Tell(ctx context.Context) (deaf bool, err error) {
 	if s.BySystemd {
 		return false, s.Tree.Service.BeginStop(ctx, s.Settings, len(s.Tree.Pids()))
 	}
-	return signals.StopProgram(ctx, s.Tree, cmp.Or(s.Settings.Signal, unix.SIGTERM), s.Overdue)
+	return signals.stopProgram(ctx, s.Tree, cmp.Or(s.Settings.Signal, unix.SIGTERM), s.Overdue)
 }
 
-// Await waits until the root has ended. It fails with ErrStillRuns once the stop is overdue or systemd has given up. A
+// Await waits until the root has ended. It fails with errStillRuns once the stop is overdue or systemd has given up. A
 // stop by systemd is not overdue while its own timeout runs.
-func (s Stop) Await(ctx context.Context) error {
+func (s stopAttempt) Await(ctx context.Context) error {
 	var now supervisor.Stopping
-	for asked := time.Now(); signals.RootLives(s.Tree); {
-		if !wait.Sleep(ctx, checkEvery) {
+	for asked := time.Now(); signals.rootLives(s.Tree); {
+		if !wait.Sleep(ctx, stopCheckEvery) {
 			return ctx.Err()
 		}
 		if s.BySystemd {
@@ -70,9 +70,9 @@ func (s Stop) Await(ctx context.Context) error {
 			}
 			asked = time.Now()
 		}
-		if (now.GaveUp || s.Overdue() && !now.Busy) && signals.RootLives(s.Tree) {
+		if (now.GaveUp || s.Overdue() && !now.Busy) && signals.rootLives(s.Tree) {
 			return errs.New(errs.Failed, "it has not ended %s after it was told to, perhaps because it cannot save its data: %w",
-				time.Since(s.Began).Round(time.Second), ErrStillRuns)
+				time.Since(s.Began).Round(time.Second), errStillRuns)
 		}
 	}
 	return nil

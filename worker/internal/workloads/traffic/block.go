@@ -14,9 +14,9 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Barrier describes the firewall rules that keep clients away from a program that a cold move has started here, or from
+// barrierOf describes the firewall rules that keep clients away from a program that a cold move has started here, or from
 // a live member of its set, until the move can no longer be rolled back.
-func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
+func barrierOf(here *resources.Host, r records.Record) inflight.Barrier {
 	a := here.Address(r.Spec)
 	b, ports := inflight.Barrier{Workload: r.Spec.Name, Mutes: r.Cold == nil}, r.Barred // a live member's address is fenced
 	if r.Cold != nil {
@@ -37,8 +37,8 @@ func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
 	return b
 }
 
-// Mute drops what the named workloads send out of a link of this host, until the result is closed.
-func Mute(here *resources.Host, link string, names []string) (io.Closer, error) {
+// mute drops what the named workloads send out of a link of this host, until the result is closed.
+func mute(here *resources.Host, link string, names []string) (io.Closer, error) {
 	var senders []network.Sender
 	tunnelled := false
 	for _, name := range names {

@@ -98,7 +98,7 @@ func (ou *Outputs) Hold(ctx context.Context, name string, hold bool) error {
 		if err := e.Record().Spec.MayHoldOutput(); err != nil {
 			return err
 		}
-		if harm := inodes.Harm(e.Record().Pids()); harm != "" {
+		if harm := inodes.InodeHarm(e.Record().Pids()); harm != "" {
 			return errs.New(errs.Refused, "a failover cannot keep the connections of service %s: %s", name, harm).
 				WithNext("protect it without --hold-output")
 		}

@@ -61,7 +61,7 @@ func TestDatagramsThatWaitAreSentWhenHoldingEnds(t *testing.T) {
 	spec := workload.Spec{Name: "dns", Kind: workload.Run, Address: "10.9.0.2/24"}
 	check(t, store.Put(records.Record{Spec: spec, State: workload.Running}))
 	here := &resources.Host{Store: store, RunDir: t.TempDir()}
-	ou := &Outputs{Here: here, Registry: registry.New(here)}
+	ou := &Outputs{Here: here, Registry: registry.newRegistry(here)}
 	defer ou.Registry.Close()
 	defer ou.DropAll()
 	netns := here.Address(spec).NetNS()

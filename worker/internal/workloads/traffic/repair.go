@@ -28,7 +28,7 @@ type Repairer struct {
 	Outputs  *Outputs
 
 	// Drift runs periodic checks, and reports what they cannot repair. It may be nil.
-	Drift *drift.Board
+	Drift *drift.DriftBoard
 }
 
 // lockTimeout is how long a repair waits for the lock of its workload. The next check tries again.
@@ -78,10 +78,10 @@ func (rp *Repairer) networked() []records.Record {
 func (rp *Repairer) resumeNetwork(r records.Record) {
 	starts := r.Role == migration.Target && r.Cold != nil && !r.Cold.Starts.IsZero()
 	if starts && !r.Cold.Discarded {
-		rp.Here.Barriers.Resume(Barrier(rp.Here, r), r.State != records.Reserved)
+		rp.Here.Barriers.Resume(barrierOf(rp.Here, r), r.State != records.Reserved)
 	}
 	if len(r.Barred) > 0 && !r.Undoing {
-		rp.Here.Barriers.Resume(Barrier(rp.Here, r), false) // if it was lifted, the release is repeated
+		rp.Here.Barriers.Resume(barrierOf(rp.Here, r), false) // if it was lifted, the release is repeated
 	}
 	a := rp.Here.Address(r.Spec)
 	if !a.Addr().IsValid() {

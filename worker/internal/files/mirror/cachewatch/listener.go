@@ -121,7 +121,7 @@ func (l *listener) start() (err error) {
 }
 
 func (l *listener) attach(on []tracepoint) error {
-	a := assembler{kerneltypes.New("xfs")}
+	a := assembler{kerneltypes.NewKernelTypes("xfs")}
 	for _, t := range on {
 		if l.programs[t] != nil {
 			continue

@@ -76,7 +76,7 @@ var ofFileSystem = map[int64][]tracepoint{
 }
 
 // assembler writes programs for the running kernel, whose BTF gives the offsets of fields.
-type assembler struct{ *kerneltypes.Types }
+type assembler struct{ *kerneltypes.KernelTypes }
 
 // program returns a BPF program that puts an event into ring if the file is in files. If the ring is full it counts up
 // lost.

@@ -24,6 +24,6 @@ func HasStamps() bool { return !oldkernel.Lacks(6, 13) && exist(ofStamps) }
 
 // exist reports whether the kernel has the tracepoints.
 func exist(all []tracepoint) bool {
-	types := kerneltypes.New()
+	types := kerneltypes.NewKernelTypes()
 	return !slices.ContainsFunc(all, func(t tracepoint) bool { return !types.HasTracepoint(t.name) })
 }

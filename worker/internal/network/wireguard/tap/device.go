@@ -42,8 +42,8 @@ var (
 	mac = net.HardwareAddr{0x02, 'd', 'r', 'v', 'w', 'g'}
 )
 
-// Create makes a link in the caller's network namespace. It lasts until the file is closed everywhere.
-func Create(name string) (*os.File, error) {
+// createTap makes a link in the caller's network namespace. It lasts until the file is closed everywhere.
+func createTap(name string) (*os.File, error) {
 	fd, err := unix.Open(Path, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", Path, err)
@@ -65,8 +65,8 @@ func Create(name string) (*os.File, error) {
 	return file, nil
 }
 
-// Device implements tun.Device for a link that Create has made.
-type Device struct {
+// tapDevice implements tun.Device for a link that createTap has made.
+type tapDevice struct {
 	file     *os.File
 	raw      syscall.RawConn
 	mtu      int
@@ -84,12 +84,12 @@ type Device struct {
 	vector  [][]byte
 }
 
-// Open takes over the descriptor of a link.
-func Open(fd, mtu int) (*Device, error) {
+// openTap takes over the descriptor of a link.
+func openTap(fd, mtu int) (*tapDevice, error) {
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, err
 	}
-	d := &Device{file: os.NewFile(uintptr(fd), Path), mtu: mtu, events: make(chan tun.Event)}
+	d := &tapDevice{file: os.NewFile(uintptr(fd), Path), mtu: mtu, events: make(chan tun.Event)}
 	d.offloads = unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4|unix.TUN_F_TSO6|offloadTunnels) == nil
 	var err error
 	d.raw, err = d.file.SyscallConn()
@@ -97,7 +97,7 @@ func Open(fd, mtu int) (*Device, error) {
 }
 
 // Read implements tun.Device. It waits for one packet, and returns all that are there.
-func (d *Device) Read(bufs [][]byte, sizes []int, offset int) (count int, err error) {
+func (d *tapDevice) Read(bufs [][]byte, sizes []int, offset int) (count int, err error) {
 	waitErr := d.raw.Read(func(fd uintptr) (done bool) {
 		for count < len(bufs) && err == nil {
 			sizes[count], err = d.readOne(int(fd), bufs[count][offset:])
@@ -114,7 +114,7 @@ func (d *Device) Read(bufs [][]byte, sizes []int, offset int) (count int, err er
 }
 
 // readOne returns the size of the next packet, or 0 if the link had something else.
-func (d *Device) readOne(fd int, to []byte) (int, error) {
+func (d *tapDevice) readOne(fd int, to []byte) (int, error) {
 	if d.large.b != nil {
 		size, isLast := d.large.split(to, d.next, d.each)
 		d.next++
@@ -141,13 +141,13 @@ func (d *Device) readOne(fd int, to []byte) (int, error) {
 		if sumFrom < 0 || sumAt+2 > len(packet) {
 			return 0, nil
 		}
-		be.PutUint16(packet[sumAt:], cmp.Or(^checksum.Add(0, packet[sumFrom:]), 0xffff)) // to UDP, 0 means none
+		be.PutUint16(packet[sumAt:], cmp.Or(^checksum.AddToChecksum(0, packet[sumFrom:]), 0xffff)) // to UDP, 0 means none
 	}
 	return copy(to, packet), nil
 }
 
 // Write implements tun.Device. A packet that the kernel refuses is lost.
-func (d *Device) Write(bufs [][]byte, offset int) (written int, err error) {
+func (d *tapDevice) Write(bufs [][]byte, offset int) (written int, err error) {
 	d.writing.Lock()
 	defer d.writing.Unlock()
 	controlErr := d.raw.Control(func(fd uintptr) {
@@ -163,7 +163,7 @@ func (d *Device) Write(bufs [][]byte, offset int) (written int, err error) {
 }
 
 // gather fills vector with one frame for the first packets, and returns how many that has.
-func (d *Device) gather(packets [][]byte, offset int) int {
+func (d *tapDevice) gather(packets [][]byte, offset int) int {
 	head := d.head[:]
 	clear(head[:framing])
 	copy(head[virtioSize:], mac)
@@ -197,22 +197,22 @@ func (d *Device) gather(packets [][]byte, offset int) int {
 }
 
 // File implements tun.Device.
-func (d *Device) File() *os.File { return d.file }
+func (d *tapDevice) File() *os.File { return d.file }
 
 // MTU implements tun.Device.
-func (d *Device) MTU() (int, error) { return d.mtu, nil }
+func (d *tapDevice) MTU() (int, error) { return d.mtu, nil }
 
 // Name implements tun.Device. The library does not ask.
-func (d *Device) Name() (string, error) { return "", errors.ErrUnsupported }
+func (d *tapDevice) Name() (string, error) { return "", errors.ErrUnsupported }
 
 // Events implements tun.Device. There are none.
-func (d *Device) Events() <-chan tun.Event { return d.events }
+func (d *tapDevice) Events() <-chan tun.Event { return d.events }
 
 // BatchSize implements tun.Device.
-func (d *Device) BatchSize() int { return conn.IdealBatchSize }
+func (d *tapDevice) BatchSize() int { return conn.IdealBatchSize }
 
 // Close implements tun.Device.
-func (d *Device) Close() error {
+func (d *tapDevice) Close() error {
 	close(d.events)
 	return d.file.Close()
 }

@@ -59,11 +59,11 @@ func (s segment) pseudoSum(size int) uint16 {
 	if s.is6() {
 		addresses = s.b[innerAt+ipv6Addresses:][:32]
 	}
-	return checksum.Pseudo(addresses, unix.IPPROTO_TCP, size-s.tcpAt)
+	return checksum.PseudoHeaderSum(addresses, unix.IPPROTO_TCP, size-s.tcpAt)
 }
 
 // sum returns the sum of all that TCP's checksum covers.
-func (s segment) sum() uint16 { return checksum.Add(s.pseudoSum(len(s.b)), s.b[s.tcpAt:]) }
+func (s segment) sum() uint16 { return checksum.AddToChecksum(s.pseudoSum(len(s.b)), s.b[s.tcpAt:]) }
 
 // resize makes the headers before TCP's describe a packet of that size, and advances their IDs.
 func (s segment) resize(size, advance int) {
@@ -81,7 +81,7 @@ func resizeIPv4(header []byte, size, advance int) {
 	be.PutUint16(header[ipv4Length:], uint16(size))
 	be.PutUint16(header[ipv4ID:], be.Uint16(header[ipv4ID:])+uint16(advance))
 	be.PutUint16(header[ipv4Checksum:], 0)
-	be.PutUint16(header[ipv4Checksum:], ^checksum.Add(0, header))
+	be.PutUint16(header[ipv4Checksum:], ^checksum.AddToChecksum(0, header))
 }
 
 // split writes the nth part of a large segment to a buffer. Each part but the last has that much data.
@@ -127,7 +127,7 @@ func joinable(b []byte) (s segment, ok bool) {
 func isWholeIPv4(b []byte, protocol byte) bool {
 	const plainHeader, dontFragment = 0x45, 0x4000
 	return b[0] == plainHeader && b[ipv4Protocol] == protocol && be.Uint16(b[ipv4Fragment:])&^dontFragment == 0 &&
-		int(be.Uint16(b[ipv4Length:])) == len(b) && checksum.Add(0, b[:ipv4Size]) == 0xffff
+		int(be.Uint16(b[ipv4Length:])) == len(b) && checksum.AddToChecksum(0, b[:ipv4Size]) == 0xffff
 }
 
 // constant returns the headers without what differs between the parts of one large segment.
