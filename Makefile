@@ -98,7 +98,7 @@ bench-features: testbed ## docs/benchmarks: the figures of each feature, in hour
 bench-fleet: ## 1,000 and 10,000 model hosts, and drains against simulated links
 	$(GO) test -v -count 1 ./coordinator -run TestFleetFigures -fleet.hosts 1000 -fleet.rest 30s
 	$(GO) test -v -count 1 -timeout 30m ./coordinator -run TestFleetFigures -fleet.hosts 10000 -fleet.rest 10s
-	$(GO) test -v -count 1 -timeout 30m ./coordinator/plan -run TestFigure -figures -bench Planning -benchtime 5x
+	$(GO) test -v -count 1 -timeout 30m ./coordinator/plans -run TestFigure -figures -bench Planning -benchtime 5x
 
 bench-watching: ## what an overview and an explanation cost the leader of 10,000 workloads
 	$(GO) test -v -count 1 ./coordinator -run TestWatchingFigures -fleet.hosts 1000
@@ -131,8 +131,8 @@ lab: ## three hosts and a web shop to try things on, until ctrl-C (needs root an
 lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64, and the client for macOS and Windows
 	GOGC=400 $< run ./...
 	GOARCH=arm64 GOGC=400 $(GO) vet ./...
-	$< run --build-tags halts ./worker/internal/session
-	GOARCH=riscv64 $(GO) vet ./worker/internal/keeper/pid1
+	$< run --build-tags halts ./worker/move
+	GOARCH=riscv64 $(GO) vet ./worker/keeper/pid1
 	for os in darwin windows; do GOOS=$$os $(GO) build ./client ./coordinator/api ./worker/api ./configs || exit; done
 
 LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT)

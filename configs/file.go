@@ -16,7 +16,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"drover/internal/errs"
-	"drover/internal/typo"
+	"drover/internal/text"
 )
 
 // maxFile bounds a configuration file, in bytes.
@@ -187,7 +187,7 @@ func (r *reader) near(key string) string {
 	}
 	best, cost := "", 4
 	for _, f := range r.leaves {
-		if d := typo.Distance(key, f.key); d < cost {
+		if d := text.Distance(key, f.key); d < cost {
 			best, cost = f.key, d
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 // notYAML lists mistakes in pasted and hand-typed files that the YAML parser does not explain.
@@ -28,7 +28,7 @@ func WhyNotYAML(content []byte, err error) string {
 		return err.Error()
 	}
 	n := 0
-	decoded, _ := textfile.Decode(content) // what is no text has no lines
+	decoded, _ := text.Decode(content) // what is no text has no lines
 	for line := range strings.Lines(decoded) {
 		n++
 		for _, fault := range notYAML {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/moves"
+	"drover/coordinator/moves"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/workload"

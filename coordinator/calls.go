@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 	"drover/internal/errs"
 	rpccall "drover/internal/rpc/call"
 )
@@ -66,5 +66,5 @@ func (a anyCoordinator) leaderlessOverview(ctx context.Context) (api.Overview, e
 	if err != nil || status.Leader != "" { // just elected: an empty fleet would look healthy
 		return api.Overview{}, a.c.node.NoLeader()
 	}
-	return overview.Leaderless(status, time.Now().UTC()), nil
+	return health.Leaderless(status, time.Now().UTC()), nil
 }

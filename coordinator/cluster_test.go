@@ -28,9 +28,9 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
+	"drover/testenv/transfertest"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
-	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
 )
 

@@ -12,9 +12,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
+	"drover/coordinator/node"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
@@ -62,9 +61,9 @@ type Config struct {
 // Coordinator is the coordinator daemon. Run starts it, and it serves API to authorized callers.
 type Coordinator struct {
 	cfg     Config
-	node    *base.Node
+	node    *node.Node
 	members *members.Members
-	relay   *heartbeats.HeartbeatRelay
+	relay   *HeartbeatRelay
 	api     net.Listener
 	lead    atomic.Pointer[lead] // nil unless it is the leader and ready
 	close   sync.Once
@@ -92,7 +91,7 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.Protocol == 0 {
 		cfg.Protocol = protocol.Current
 	}
-	c := &Coordinator{cfg: cfg, node: &base.Node{
+	c := &Coordinator{cfg: cfg, node: &node.Node{
 		Name: cfg.Name, Log: cfg.Log.With("coordinator", cfg.Name), Dial: cfg.Dial,
 		Pool: link.NewPool(cfg.Identity, link.WithDial(cfg.Dial)),
 	}}
@@ -101,7 +100,7 @@ func New(cfg Config) (*Coordinator, error) {
 		DataDir: cfg.DataDir, Identity: cfg.Identity, SaveIdentity: cfg.SaveIdentity,
 		Authority: cfg.Authority, NextAuthority: cfg.NextAuthority, SaveAuthorities: cfg.SaveAuthorities,
 	})
-	c.relay = heartbeats.NewRelay(c.node, c.receiver)
+	c.relay = NewRelay(c.node, c.receiver)
 	c.api = c.members.Links.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
 	peers := c.members.Links.Listener(link.ChannelRaft, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 	node, err := consensus.Open(consensus.Config{

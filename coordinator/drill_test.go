@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/drills"
+	"drover/coordinator/recovery"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -96,7 +96,7 @@ func TestDrillsWaitForRoom(t *testing.T) {
 		req := api.DrillRequest{Host: "alpha"}
 		err := c.any().
 			Drill(t.Context(), req, func(p api.DrillProgress) error { waited = waited || p.Waits != ""; return nil })
-		if err != nil || !waited || beta.drills.most != drills.DrillsAtOnce {
+		if err != nil || !waited || beta.drills.most != recovery.DrillsAtOnce {
 			t.Errorf("%d were drilled at once, waited %t: %v", beta.drills.most, waited, err)
 		}
 		c.world.mu.Lock()

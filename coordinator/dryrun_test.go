@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/moves"
+	"drover/coordinator/moves"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"drover/coordinator/internal/fleet"
+	"drover/coordinator/fleet"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )

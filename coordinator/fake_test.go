@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/coordinator/internal/fleet"
+	"drover/coordinator/fleet"
 	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"

@@ -15,22 +15,21 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/fleet"
-	"drover/coordinator/internal/heartbeats"
+	"drover/coordinator/fleet"
 	"drover/coordinator/record"
 	"drover/engine"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/internal/testseed"
 	"drover/internal/wait"
+	"drover/testenv/testseed"
 	"drover/transfer/link"
+	"drover/worker"
 	workerapi "drover/worker/api"
-	"drover/worker/uplink"
 )
 
 // manyHosts is three coordinators and many model hosts with ten workloads each. The hosts beat as real ones do, by
-// worker/uplink over SSH, and every workload's size changes with every beat. The doctor's calls reach them without a wire.
+// worker over SSH, and every workload's size changes with every beat. The doctor's calls reach them without a wire.
 type manyHosts struct {
 	*cluster
 	hosts   map[string]*modelHost
@@ -151,11 +150,11 @@ func (f *manyHosts) beat(ctx context.Context, h *modelHost, draws *rand.Rand) {
 		return conn, err
 	}))
 	defer pool.Close()
-	heart := uplink.Heart{To: uplink.NewUplink(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
+	heart := worker.Heart{To: worker.NewUplink(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
 		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})}
 	wait.Sleep(ctx, time.Duration(draws.Int64N(int64(time.Second))))
-	uplink.HeartPace(ctx, func() error {
+	worker.HeartPace(ctx, func() error {
 		hb := h.hb
 		hb.Workloads, hb.Facts.Load1 = slices.Clone(hb.Workloads), float64(draws.IntN(400))/100
 		for i := range hb.Workloads {
@@ -222,7 +221,7 @@ func TestHostsStayWithTheirCoordinatorsWhenTheLeadChanges(t *testing.T) {
 			f.net.Heal(name, was.cfg.Name)
 		}
 		f.waitFor("a leader hears all", f.allHeard)
-		inTime := time.Since(began) < heartbeats.HoldFor-time.Second/4 // an election may need several rounds
+		inTime := time.Since(began) < HoldFor-time.Second/4 // an election may need several rounds
 		if more := f.dials.Load() - dials; inTime && more > 0 {
 			t.Errorf("hosts made %d new connections", more)
 		}

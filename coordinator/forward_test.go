@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/coordinator/internal/base"
+	"drover/coordinator/node"
 	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 )
@@ -17,7 +17,7 @@ func TestOnlyALeaderJudgesTheRoleOfAForwardedCall(t *testing.T) {
 		c.waitFor("somebody leads", func() bool { return c.leader() != nil })
 		for name, m := range c.coordinators {
 			r, got := httptest.NewRequest(http.MethodGet, "/v1/hosts", nil), httptest.NewRecorder()
-			r.Header.Set(base.CallerHeader, callers["admin"].String())
+			r.Header.Set(node.CallerHeader, callers["admin"].String())
 			m.Handler().ServeHTTP(got, r.WithContext(link.WithPeer(t.Context(), pki.Coordinator("c2"))))
 			if got.Code == http.StatusOK || strings.Contains(got.Body.String(), `"forbidden"`) != (m == c.leader()) {
 				t.Errorf("%s, while %s leads: %d %s", name, c.leader().cfg.Name, got.Code, got.Body)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
+	"drover/coordinator/node"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -45,7 +45,7 @@ func TestOneHostCannotBlindThoseWhoAskForAll(t *testing.T) {
 		must(c.any().Hosts(t.Context()))(t)
 		for _, w := range must(c.any().Workloads(t.Context()))(t) {
 			for _, r := range w.Reasons {
-				if len(r.Text) > 2*base.MaxText {
+				if len(r.Text) > 2*node.MaxText {
 					t.Errorf("it is passed on in %d bytes", len(r.Text))
 				}
 			}

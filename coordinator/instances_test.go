@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/fleet"
+	"drover/coordinator/fleet"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"

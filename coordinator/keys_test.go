@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"

@@ -6,27 +6,20 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/archive"
-	"drover/coordinator/internal/backups"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/discovery"
-	"drover/coordinator/internal/drills"
-	"drover/coordinator/internal/fleet"
-	"drover/coordinator/internal/health"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/lifecycle"
-	"drover/coordinator/internal/local"
-	"drover/coordinator/internal/maintenances"
-	"drover/coordinator/internal/moves"
-	"drover/coordinator/internal/networks"
-	"drover/coordinator/internal/plans"
-	"drover/coordinator/internal/preparation"
-	"drover/coordinator/internal/projects"
-	"drover/coordinator/internal/protection"
-	"drover/coordinator/internal/recovery"
-	"drover/coordinator/internal/status"
-	"drover/coordinator/internal/takeover"
+	"drover/coordinator/discovery"
+	"drover/coordinator/fleet"
+	"drover/coordinator/health"
+	"drover/coordinator/maintenances"
+	"drover/coordinator/moves"
+	"drover/coordinator/networks"
+	"drover/coordinator/node"
 	"drover/coordinator/operation"
+	"drover/coordinator/plans"
+	"drover/coordinator/protection"
+	"drover/coordinator/rebuild"
+	"drover/coordinator/recovery"
+	"drover/coordinator/services"
+	"drover/coordinator/status"
 	"drover/internal/wait"
 )
 
@@ -34,22 +27,22 @@ import (
 type lead struct {
 	fleet        *fleet.Fleet
 	status       *status.Status
-	local        *local.Inventories
-	lifecycle    *lifecycle.Services
+	local        *services.Inventories
+	lifecycle    *services.Services
 	moves        *moves.Moves
 	discovery    *discovery.Discovery
-	preparation  *preparation.Preparer
+	preparation  *services.Preparer
 	networks     *networks.Networks
-	heartbeats   *heartbeats.HeartbeatReceiver
+	heartbeats   *HeartbeatReceiver
 	protection   *protection.Protector
-	projects     *projects.ComposeProjects
-	archive      *archive.Archive
+	projects     *discovery.ComposeProjects
+	archive      *recovery.Archive
 	recovery     *recovery.Recovery
-	drills       *drills.Drills
+	drills       *recovery.Drills
 	plans        *plans.Plans
 	maintenances *maintenances.Maintenances
-	takeover     *takeover.Takeover
-	backups      *backups.Backups
+	takeover     *rebuild.Takeover
+	backups      *rebuild.Backups
 	health       *health.Health
 	operations   *operation.Runner
 	calls        api.Calls // answers from the parts above
@@ -60,23 +53,23 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	n, l := c.node, &lead{}
 	l.fleet = fleet.New(ctx, n, c.members, c.cfg.Workers, time.Now())
 	l.status = status.New(n, l.fleet)
-	l.local = local.NewInventories(n, l.fleet)
-	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
+	l.local = services.NewInventories(n, l.fleet)
+	l.lifecycle = services.New(n, l.fleet, l.status)
 	l.lifecycle.RefuseOnlyCopies = l.local.RefuseOnlyCopies
 	l.moves = moves.New(n, c.members, l.fleet, l.status, l.lifecycle)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
-	l.preparation = preparation.NewPreparer(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
+	l.preparation = services.NewPreparer(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
 	l.networks = networks.New(n, l.fleet)
-	l.heartbeats = heartbeats.newHeartbeatReceiver(n, c.members, l.fleet, l.lifecycle, l.moves)
+	l.heartbeats = newHeartbeatReceiver(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.moves.SetPrelude(l.protection.BeforeMove)
-	l.projects = &projects.ComposeProjects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
+	l.projects = &discovery.ComposeProjects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
 	l.moves.Projects = l.projects
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
-	l.archive = archive.NewArchive(n, l.fleet, l.protection)
+	l.archive = recovery.NewArchive(n, l.fleet, l.protection)
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
 	l.recovery.Archive = l.archive
-	l.drills = drills.NewDrills(n, l.fleet, l.status, l.protection, l.recovery)
+	l.drills = recovery.NewDrills(n, l.fleet, l.status, l.protection, l.recovery)
 	l.status.TrialOf = l.drills.TrialOf
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.lifecycle.SuggestHost = l.plans.SuggestHost
@@ -84,8 +77,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.maintenances.Networks = l.networks
 	l.maintenances.OwnCopies, l.status.OwnCopies = l.preparation.Warnings, l.preparation.HostReasons
-	l.takeover = takeover.NewTakeover(n, l.fleet, l.lifecycle)
-	l.backups = backups.NewBackups(n, c.members, l.fleet, c.cfg.RecoveryKey)
+	l.takeover = rebuild.NewTakeover(n, l.fleet, l.lifecycle)
+	l.backups = rebuild.NewBackups(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
 	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report, l.protection.Report, l.networks.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
@@ -95,7 +88,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 }
 
 // receiver returns the part that processes heartbeats, or nil if this coordinator does not lead.
-func (c *Coordinator) receiver() *heartbeats.HeartbeatReceiver {
+func (c *Coordinator) receiver() *HeartbeatReceiver {
 	if l := c.lead.Load(); l != nil {
 		return l.heartbeats
 	}
@@ -148,7 +141,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	leadMembers := func(ctx context.Context) { c.members.Lead(ctx, l.fleet.LastFacts) }
-	base.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
+	node.RunAll(ctx, leadMembers, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
 		l.protection.KeepVerified, l.operations.Serve, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
 		l.local.Run, l.drills.KeepTried,
 		l.preparation.KeepInStep, l.networks.ChangeOver,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
+	"drover/coordinator/node"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/protocol"
@@ -14,7 +14,7 @@ import (
 
 // operationsLeader implements operation.Leader.
 type operationsLeader struct {
-	node *base.Node
+	node *node.Node
 	lead *lead
 }
 
@@ -30,7 +30,7 @@ func (o operationsLeader) Recorded() (all []record.Operation) {
 	return all
 }
 
-func (o operationsLeader) Caller(ctx context.Context) string { return base.By(ctx) }
+func (o operationsLeader) Caller(ctx context.Context) string { return node.By(ctx) }
 
 func (o operationsLeader) As(ctx context.Context, person string) context.Context {
 	p, err := pki.ParsePrincipal(person)
@@ -41,7 +41,7 @@ func (o operationsLeader) As(ctx context.Context, person string) context.Context
 }
 
 func (o operationsLeader) Entitled(person string, need api.Need) error {
-	return base.StillEntitled(o.node, person, need)
+	return node.StillEntitled(o.node, person, need)
 }
 
 func (o operationsLeader) HasHeardHosts() bool { return !o.lead.protection.View(time.Now()).Early() }

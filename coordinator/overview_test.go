@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/health"
+	"drover/coordinator/health"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/reason"

@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/plans"
-	"drover/coordinator/plan"
+	"drover/coordinator/plans"
 	"drover/testenv/bench/sample"
 )
 
@@ -24,12 +23,12 @@ func (f *manyHosts) measurePlanning() {
 	if report.Forecast == nil || report.Forecast.Moves != 10*hosts {
 		t.Errorf("a dry run of %d hosts says %+v", hosts, report.Forecast)
 	}
-	p := must(plan.NewPlan(plan.Drain(req), time.Now()))(t)
+	p := must(plans.NewPlan(plans.Drain(req), time.Now()))(t)
 	p.State, p.Items = api.PlanRunning, report.Items
 	first := processorSeconds(func() {
 		var sc plans.Scope
 		sc.Add(p)
-		plan.Next(p, leader.lead.Load().plans.StateOf(sc))
+		plans.Next(p, leader.lead.Load().plans.StateOf(sc))
 	})
 	sample.Print(fmt.Sprintf("a drain of %d hosts: dry run", hosts), "ms", 1000*dry)
 	sample.Print(fmt.Sprintf("a drain of %d hosts: first decision", hosts), "ms", 1000*first)

@@ -9,8 +9,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -25,7 +24,7 @@ func TestTheRolePodsHasOnlyItsRoutesAndChannelAtEveryCoordinator(t *testing.T) {
 		"GET /v1/cluster": http.StatusOK, "GET /v1/hosts": http.StatusOK, "GET /v1/workloads": http.StatusOK,
 		"GET /v1/migrations/{id}": http.StatusNotFound, "GET /v1/migrations/{id}/events": http.StatusOK, // a stream has its error inside
 	}
-	patterns := []string{"GET " + members.SelfPath, "POST " + members.GreetingPath, "POST " + members.KeyPath, "POST " + members.ReplacedPath, "POST " + heartbeats.RelayPath}
+	patterns := []string{"GET " + members.SelfPath, "POST " + members.GreetingPath, "POST " + members.KeyPath, "POST " + members.ReplacedPath, "POST " + RelayPath}
 	for _, route := range api.Routes {
 		patterns = append(patterns, route.Pattern)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/protection"
+	"drover/coordinator/protection"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"

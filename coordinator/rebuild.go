@@ -15,8 +15,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
+	"drover/coordinator/node"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
@@ -114,7 +114,7 @@ func newRebuild(cfg Config, o RebuildOptions, s *record.State) *rebuilding {
 func (r *rebuilding) correct(ctx context.Context, report *RebuildReport, running []record.Member) error {
 	now := time.Now().UTC()
 	for name, address := range r.Hosts {
-		if err := errors.Join(workload.ValidName("host", name), base.ValidAddress(address)); err != nil {
+		if err := errors.Join(workload.ValidName("host", name), node.ValidAddress(address)); err != nil {
 			return err
 		}
 		h := r.state.Hosts[name]
@@ -201,7 +201,7 @@ func (r *rebuilding) checkCoordinators(ctx context.Context, old *consensus.Offli
 		}
 	}
 	var missing []string
-	for _, m := range base.Sorted(s.Members) {
+	for _, m := range node.Sorted(s.Members) {
 		if m.Name == r.self {
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/coordinator/life"
+	"drover/coordinator/status"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
@@ -88,7 +88,7 @@ func TestHealthTellsWhatARebuildHasMissed(t *testing.T) {
 				known, missed, _ := strings.Cut(history, "|")
 				play(known)
 				c.rebuildAfter(func() { play(missed) })
-				wait.Sleep(t.Context(), 3*life.ReportDelay) // older reports prove nothing
+				wait.Sleep(t.Context(), 3*status.ReportDelay) // older reports prove nothing
 				if want := histories[history]; want == workload.Lost {
 					c.awaitHealth("error; " + reason.WorkloadLost + " workload/redis")
 					if advice := c.why(reason.WorkloadLost).Command + c.why(reason.WorkloadExited).Command; strings.Contains(advice, "drover start") {

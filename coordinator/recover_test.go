@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/fleet"
+	"drover/coordinator/fleet"
+	"drover/coordinator/node"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -291,7 +291,7 @@ func TestAHostThatHasLongBeenSilentIsNotWaitedForLong(t *testing.T) {
 		time.Sleep(fleet.LongSilent) //nolint:forbidigo // in a bubble's time
 		begun := time.Now()
 		must(c.recover(off))(t)
-		if took := time.Since(begun); took > base.ConnectWithin+100*time.Millisecond {
+		if took := time.Since(begun); took > node.ConnectWithin+100*time.Millisecond {
 			t.Errorf("it took %s", took)
 		}
 	})
@@ -304,7 +304,7 @@ func TestAHostThatWasTriedInVainIsNotWaitedFor(t *testing.T) {
 		time.Sleep(fleet.LongSilent - fleet.Silence) //nolint:forbidigo // in a bubble's time
 		begun := time.Now()
 		must(c.recover(off))(t)
-		if took := time.Since(begun); took > base.PingEvery {
+		if took := time.Since(begun); took > node.PingEvery {
 			t.Errorf("it took %s", took)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/coordinator/life"
+	"drover/coordinator/status"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -162,7 +162,7 @@ func TestHealthNamesAStoppedServiceThatOnlyItsHostHasRemoved(t *testing.T) {
 		c.runDB("alpha")
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
 		c.world.fail(fault{host: "alpha", call: "Remove", after: true, then: func() {
-			wait.Sleep(t.Context(), 3*life.ReportDelay)
+			wait.Sleep(t.Context(), 3*status.ReportDelay)
 			if why := c.why(reason.WorkloadLost); why.Code != "" {
 				t.Errorf("while it is being removed: %s", why.Text)
 			}

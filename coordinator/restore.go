@@ -13,9 +13,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
-	"drover/coordinator/internal/backups"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
+	"drover/coordinator/node"
+	"drover/coordinator/rebuild"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
@@ -24,11 +24,11 @@ import (
 )
 
 // Backup is a decrypted backup of a cluster's record and keys.
-type Backup = backups.Backup
+type Backup = rebuild.Backup
 
 // ReadBackup decrypts what api.Calls.Backup wrote.
 func ReadBackup(r io.Reader, key recoverykey.Key) (Backup, error) {
-	return backups.DecodeBackup(r, key)
+	return rebuild.DecodeBackup(r, key)
 }
 
 // Restore is Rebuild for a cluster that has lost all its coordinators. It writes the record of a backup to cfg.DataDir,
@@ -62,7 +62,7 @@ func Restore(ctx context.Context, cfg Config, b Backup, admin *api.Operator, o R
 // address the new coordinator has needs no word.
 func (r *rebuilding) allCoordinatorsGone(ctx context.Context, address string) error {
 	var missing []string
-	for _, m := range base.Sorted(r.state.Members) {
+	for _, m := range node.Sorted(r.state.Members) {
 		silent, err := r.ask(ctx, pki.Coordinator(m.Name), m.Address, members.SelfPath, nil, &api.ClusterStatus{})
 		switch {
 		case ctx.Err() != nil:

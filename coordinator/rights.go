@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/status"
+	"drover/coordinator/node"
 	"drover/coordinator/record"
+	"drover/coordinator/status"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/wait"
@@ -40,12 +40,12 @@ func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOption
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		if wait.Until(ctx, time.Second, func() bool { return !base.MayReadLogs(ctx, s.node) }) {
+		if wait.Until(ctx, time.Second, func() bool { return !node.MayReadLogs(ctx, s.node) }) {
 			p, _ := link.PeerFrom(ctx)
 			cancel(mayNotReadLogs(p))
 		}
 	}()
-	err := s.lifecycle.Logs(ctx, name, opts, w)
+	err := s.Services.Logs(ctx, name, opts, w)
 	if cause := context.Cause(ctx); cause != nil && errs.KindOf(cause) == errs.Forbidden {
 		return cause
 	}
@@ -55,7 +55,7 @@ func (s service) Logs(ctx context.Context, name string, opts workerapi.LogOption
 // Drills leaves out what the commands of probes and rehearsed units have printed, unless the caller may read logs.
 func (s service) Drills(ctx context.Context, name string) ([]api.Drill, error) {
 	all, err := s.drills.Drills(ctx, name)
-	if base.MayReadLogs(ctx, s.node) {
+	if node.MayReadLogs(ctx, s.node) {
 		return all, err
 	}
 	for i := range all {
@@ -84,7 +84,7 @@ func (s service) Continue(ctx context.Context, name string, o api.ContinueOption
 			return api.Workload{}, err
 		}
 	}
-	w, err := s.lifecycle.Continue(ctx, name, o)
+	w, err := s.Services.Continue(ctx, name, o)
 	return status.Redacted(ctx, w), err
 }
 
@@ -139,7 +139,7 @@ func (s service) Submit(ctx context.Context, req api.OperationRequest) (api.Oper
 
 // Migrate admits a move that a person asks for, and remembers why if it is refused.
 func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
-	m, err := s.moves.Migrate(ctx, req)
+	m, err := s.Moves.Migrate(ctx, req)
 	if w, missing := s.node.Workload(req.Workload); missing == nil {
 		s.status.NoteRefusal(w, err, time.Now().UTC())
 	}
@@ -148,7 +148,7 @@ func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migra
 
 // Remove forgets the workload's last refusal when a copy is removed, because that copy is a common cause.
 func (s service) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
-	stays, err := s.lifecycle.Remove(ctx, name, o)
+	stays, err := s.Services.Remove(ctx, name, o)
 	if err == nil {
 		s.status.NoteRefusal(record.Workload{Name: name}, nil, time.Now())
 	}

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/members"
+	"drover/coordinator/members"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/transfer/link"
@@ -84,7 +83,7 @@ func TestWhatIsForCoordinatorsRefusesEverybodyElse(t *testing.T) {
 		}
 		for path, serve := range map[string]func(http.ResponseWriter, *http.Request){
 			members.SelfPath:     func(w http.ResponseWriter, _ *http.Request) { c.members.ServeSelf(w, p) },
-			heartbeats.RelayPath: func(w http.ResponseWriter, r *http.Request) { c.relay.ServeRelay(w, r, p) },
+			RelayPath:            func(w http.ResponseWriter, r *http.Request) { c.relay.ServeRelay(w, r, p) },
 			members.GreetingPath: func(w http.ResponseWriter, r *http.Request) { c.members.ServeGreeting(w, r, p) },
 			members.KeyPath:      func(w http.ResponseWriter, r *http.Request) { c.members.ServeKey(w, r, p) },
 		} {

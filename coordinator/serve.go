@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/members"
-	"drover/coordinator/internal/podrole"
+	"drover/coordinator/members"
+	"drover/coordinator/node"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/generation"
@@ -71,7 +69,7 @@ func (c *Coordinator) Handler() http.Handler {
 			c.members.ServeReplaced(w, r, caller)
 		case r.URL.Path == members.KeyPath:
 			c.members.ServeKey(w, r, caller)
-		case r.URL.Path == heartbeats.RelayPath:
+		case r.URL.Path == RelayPath:
 			c.relay.ServeRelay(w, r, caller)
 		case c.lead.Load() != nil, r.URL.Path == api.PulsePath,
 			leader.Name == "" && answeredWithoutLeader(r.URL.Path): // status calls must work during an outage
@@ -90,7 +88,7 @@ func (c *Coordinator) Handler() http.Handler {
 // ownHandler returns the handler of the calls that this coordinator answers itself.
 func (c *Coordinator) ownHandler() http.Handler {
 	usual := api.NewHandler(c.API(), c.authorize)
-	pods := podrole.podRoleHandler(c.API(), usual) // no need admits the role pods
+	pods := podRoleHandler(c.API(), usual) // no need admits the role pods
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p, _ := link.PeerFrom(r.Context()); p.Role == pki.RoleOperator && p.Level == pki.LevelPods {
 			pods.ServeHTTP(w, r)
@@ -106,7 +104,7 @@ func callerOf(r *http.Request) (caller pki.Principal, forwarded bool, err error)
 	if !ok {
 		return peer, false, errs.New(errs.Forbidden, "nobody is known to have asked for %s", r.URL.Path)
 	}
-	named := r.Header.Get(base.CallerHeader)
+	named := r.Header.Get(node.CallerHeader)
 	if peer.Role != pki.RoleCoordinator || named == "" {
 		return peer, false, nil
 	}
@@ -121,7 +119,7 @@ func (c *Coordinator) forward(caller pki.Principal, name, address string) http.H
 		FlushInterval: -1,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", "drover"
-			p.Out.Header.Set(base.CallerHeader, caller.String())
+			p.Out.Header.Set(node.CallerHeader, caller.String())
 			endAtLength(p.Out)
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
@@ -144,7 +142,7 @@ func endAtLength(out *http.Request) {
 
 // authorize says whether the caller may use routes with that need, by their role or by a right of their own.
 func (c *Coordinator) authorize(ctx context.Context, need api.Need) error {
-	if _, named := link.PeerFrom(ctx); named && need == api.NeedLogs && base.MayReadLogs(ctx, c.node) {
+	if _, named := link.PeerFrom(ctx); named && need == api.NeedLogs && node.MayReadLogs(ctx, c.node) {
 		return nil
 	}
 	return authorize(ctx, need)

@@ -6,28 +6,21 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/archive"
-	"drover/coordinator/internal/backups"
-	"drover/coordinator/internal/base"
-	"drover/coordinator/internal/discovery"
-	"drover/coordinator/internal/drills"
-	"drover/coordinator/internal/execs"
-	"drover/coordinator/internal/health"
-	"drover/coordinator/internal/heartbeats"
-	"drover/coordinator/internal/lifecycle"
-	"drover/coordinator/internal/local"
-	"drover/coordinator/internal/maintenances"
-	"drover/coordinator/internal/members"
-	"drover/coordinator/internal/moves"
-	"drover/coordinator/internal/networks"
-	"drover/coordinator/internal/plans"
-	"drover/coordinator/internal/preparation"
-	"drover/coordinator/internal/protection"
-	"drover/coordinator/internal/recovery"
-	"drover/coordinator/internal/status"
-	"drover/coordinator/internal/takeover"
+	"drover/coordinator/discovery"
+	"drover/coordinator/health"
+	"drover/coordinator/maintenances"
+	"drover/coordinator/members"
+	"drover/coordinator/moves"
+	"drover/coordinator/networks"
+	"drover/coordinator/node"
 	"drover/coordinator/operation"
+	"drover/coordinator/plans"
+	"drover/coordinator/protection"
+	"drover/coordinator/rebuild"
 	"drover/coordinator/record"
+	"drover/coordinator/recovery"
+	"drover/coordinator/services"
+	"drover/coordinator/status"
 	"drover/internal/model/lease"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
@@ -39,34 +32,34 @@ import (
 type service struct {
 	rpc.Seal
 	*lead
-	node *base.Node
+	node *node.Node
 	own  api.Calls // Coordinator.API, which outlasts the term
 
-	*archive.Archive
-	*backups.Backups
+	*recovery.Archive
+	*rebuild.Backups
 	*discovery.Discovery
 	*drillsPart
 	*healthPart
-	*heartbeats.HeartbeatReceiver
-	*heartbeats.HeartbeatRelay
-	*lifecycle.Services
-	*local.Inventories
+	*HeartbeatReceiver
+	*HeartbeatRelay
+	*services.Services
+	*services.Inventories
 	*maintenancesPart
 	*members.Members
 	*moves.Moves
 	*networksPart
 	*operation.Runner
 	*plansPart
-	*preparation.Preparer
+	*services.Preparer
 	*protection.Protector
 	*recovery.Recovery
 	*status.Status
-	*takeover.Takeover
+	*rebuild.Takeover
 }
 
 // Embedded under its own name, each of these would hide the call with that name.
 type (
-	drillsPart       = drills.Drills
+	drillsPart       = recovery.Drills
 	healthPart       = health.Health
 	maintenancesPart = maintenances.Maintenances
 	networksPart     = networks.Networks
@@ -82,7 +75,7 @@ func newService(c *Coordinator, l *lead) api.Calls {
 }
 
 func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
-	w, err := s.lifecycle.Start(ctx, req)
+	w, err := s.Services.Start(ctx, req)
 	if err == nil {
 		w, err = s.projects.Join(ctx, w)
 	}
@@ -93,7 +86,7 @@ func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, err
 }
 
 func (s service) UpdateWorkload(ctx context.Context, name string, req api.UpdateRequest) (api.Updated, error) {
-	out, err := s.lifecycle.Update(ctx, name, req)
+	out, err := s.Services.Update(ctx, name, req)
 	if err == nil && out.Workload.Spec.Network != "" {
 		s.networks.Await(ctx)
 	}
@@ -106,12 +99,12 @@ func (s service) Protect(ctx context.Context, name string, p api.Protection) (ap
 }
 
 func (s service) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
-	return execs.OpenExec(ctx, s.node, s.fleet, name, req)
+	return services.OpenExec(ctx, s.node, s.lead.fleet, name, req)
 }
 
 // RemoveHost returns when the other hosts have closed the tunnel to the removed one.
 func (s service) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
-	removal, err := s.lifecycle.RemoveHost(ctx, name, o)
+	removal, err := s.Services.RemoveHost(ctx, name, o)
 	if err == nil {
 		s.networks.Await(ctx)
 	}
@@ -123,7 +116,7 @@ func (s service) RemoveCoordinator(ctx context.Context, name string) (api.Cluste
 }
 
 func (s service) RotateKeys(ctx context.Context, step string, force bool) (api.ClusterStatus, error) {
-	if err := s.Members.RotateKeys(ctx, s.fleet.LastFacts, step, force); err != nil {
+	if err := s.Members.RotateKeys(ctx, s.lead.fleet.LastFacts, step, force); err != nil {
 		return api.ClusterStatus{}, err
 	}
 	return s.own.Cluster(ctx)
@@ -140,7 +133,7 @@ func (s service) UnmanagedRules(context.Context) (api.UnmanagedRules, error) {
 // The names of the following calls also mean something else in another part.
 
 func (s service) Examine(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
-	return s.moves.DoctorUnadopted(ctx, req)
+	return s.Moves.DoctorUnadopted(ctx, req)
 }
 
 func (s service) Hosts(ctx context.Context) ([]api.Host, error) { return s.status.Hosts(ctx) }
@@ -171,7 +164,7 @@ func (s service) Recover(ctx context.Context, name string, o api.RecoverOptions)
 	until := time.Now().Add(recoveryWorksWithin)
 	for _, member := range append([]string{name}, out.With...) {
 		within := max(time.Until(until), time.Second)
-		out.Faults = append(out.Faults, s.fleet.ArrivalFaults(ctx, out.Workload.Owner, member, within)...)
+		out.Faults = append(out.Faults, s.lead.fleet.ArrivalFaults(ctx, out.Workload.Owner, member, within)...)
 	}
 	return out, nil
 }

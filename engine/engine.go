@@ -135,7 +135,7 @@ const (
 	InitUsers = "/proc/1/fd/4" // the user namespace of the placeholder process; see Seat
 )
 
-// Options are the CRIU options that a tree needs, as determined by worker/internal/doctor. Dump and restore use the same.
+// Options are the CRIU options that a tree needs, as determined by worker/doctor. Dump and restore use the same.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`
 	FileLocks      bool   `json:"file_locks,omitempty"`
@@ -183,7 +183,7 @@ type Options struct {
 	HostSockets      []string `json:"host_sockets,omitempty"`
 	ResetConnections bool     `json:"reset_connections,omitempty"`
 	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
-	// one from internal/linux/iouring.
+	// one from engine/iouring.
 	NoRing bool `json:"no_ring,omitempty"`
 	// Tuns is set if the tree may have /dev/net/tun open. The engine then dumps it from outside its network namespace.
 	Tuns bool `json:"tuns,omitempty"`
@@ -304,8 +304,8 @@ type RestoreRequest struct {
 	// namespace has the key from the dump's Options.External, and passes no traffic until the hold ends.
 	Inherit map[string]*os.File
 
-	// Lazy restores the images of a lazy dump. A lazy.Filler must already listen in Images (errs.Invalid). It gets each
-	// process's userfaultfd, serves faults during the restore, and fills the rest after the hold (lazy.Filler.Fill).
+	// Lazy restores the images of a lazy dump. A filler.Filler must already listen in Images (errs.Invalid). It gets each
+	// process's userfaultfd, serves faults during the restore, and fills the rest after the hold (filler.Filler.Fill).
 	//
 	// Commit fails with errs.Conflict until the Filler has vouched that it has every page. That failure does not decide
 	// the hold. A released tree blocks on each page that is not filled yet. If the Filler dies, the tree is killed

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 // For any cache and tree: a slot is written only if no address has used it in this round, a match has the announced

@@ -25,7 +25,7 @@
 // Only the final pass is authoritative.
 //
 // A target may have a page cache from an earlier move (Kept). Those pages fill its first slots, and it announces their
-// digests before the first round (HAVE). The sender then treats them as already sent. worker/internal/session/hostmem
+// digests before the first round (HAVE). The sender then treats them as already sent. worker/move
 // says when there is a cache.
 //
 // # Digests

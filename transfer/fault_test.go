@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"drover/testenv/transfertest"
 	"drover/transfer"
-	"drover/transfer/transfertest"
 )
 
 // script is a whole small migration: two rounds, files, a final pass, with every kind of frame. It stops at the first

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 // This includes digests that cluster in a few cells and wrap around the end of the table.

@@ -6,9 +6,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
+	"drover/testenv/transfertest"
 	"drover/transfer"
-	"drover/transfer/transfertest"
 )
 
 func TestAChangedPageKeepsItsSlot(t *testing.T) {

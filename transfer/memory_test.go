@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"testing"
 
+	"drover/testenv/transfertest"
 	"drover/transfer"
-	"drover/transfer/transfertest"
 )
 
 // A closed sender must be small: a worker keeps its last 128 sessions, with their senders, to answer late retries.

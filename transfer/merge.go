@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"drover/internal/errs"
-	"drover/internal/notify"
 	"drover/internal/wait"
 )
 
@@ -23,7 +22,7 @@ type merge struct {
 	next    uint64            // number of the frame to be taken
 	frames  map[uint64]*frame // queued frames, numbered next or higher
 	bytes   int               // in frames
-	changed notify.Signal
+	changed wait.Signal
 }
 
 func newMerge() *merge {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // noLane marks a frame that is not assigned to a lane.
@@ -35,7 +35,7 @@ type outbox struct {
 	state      state
 	lanes      int // open or connecting
 	reconnects int
-	changed    notify.Signal
+	changed    wait.Signal
 }
 
 func newOutbox(m *Meter, codec *chooser, config SenderConfig, key []byte) *outbox {

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"testing"
 
+	"drover/testenv/transfertest"
 	"drover/transfer"
-	"drover/transfer/transfertest"
 )
 
 // preparing is a Placer that records the provisional content of spaces.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"drover/internal/errs"
-	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // unpackers is how many goroutines unpack frames and compute pages' digests.
@@ -46,7 +46,7 @@ type Receiver struct {
 	untold  int               // bytes applied since state was updated
 	result  Result            // valid once over is closed, as is err
 	err     error
-	changed notify.Signal
+	changed wait.Signal
 }
 
 // NewReceiver makes a receiver that fills target.

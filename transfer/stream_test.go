@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/testenv/transfertest"
 	"drover/transfer"
-	"drover/transfer/transfertest"
 )
 
 const page = transfer.PageSize

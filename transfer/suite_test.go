@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"drover/transfer/transfertest"
+	"drover/testenv/transfertest"
 )
 
 func TestStreamInMemory(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 // A slot that was used in the current round is written only by the one address that holds it. The final pass is one round

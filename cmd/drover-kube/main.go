@@ -40,15 +40,13 @@ import (
 	"drover/client"
 	"drover/cmd/drover-kube/internal/controller"
 	"drover/cmd/drover-kube/internal/install"
-	"drover/cmd/drover-kube/internal/kapi"
-	"drover/cmd/drover-kube/internal/metrics"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
-	"drover/internal/releases"
+	"drover/internal/protocol"
 )
 
 // release is the full version if the Makefile has built the program. A manifest of another one restarts the controllers.
-var release = releases.CurrentRelease
+var release = protocol.CurrentRelease
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -172,7 +170,7 @@ func controllerCommand() *cobra.Command {
 			if err != nil {
 				return errs.New(errs.Invalid, "this runs only in a pod: %w", err).WithNext("see `drover-kube manifest --help`")
 			}
-			if c.Kube, err = kapi.NewKubeClient(kube); err != nil {
+			if c.Kube, err = controller.NewKubeClient(kube); err != nil {
 				return err
 			}
 			cfg, err := client.LoadConfig(config, nil)
@@ -197,7 +195,7 @@ func controllerCommand() *cobra.Command {
 
 // runWithMetrics runs a controller, and serves its metrics at the port that the chart names.
 func runWithMetrics(ctx context.Context, c *controller.Controller) error {
-	c.Metrics = metrics.NewMetrics(pods.Reasons)
+	c.Metrics = controller.NewMetrics(pods.Reasons)
 	s := &http.Server{Addr: ":8080", Handler: c.Metrics.Handler(), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10}
 	defer s.Close()
 	go func() {

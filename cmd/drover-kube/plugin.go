@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/controller"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 	"drover/internal/wait"
@@ -39,7 +39,7 @@ type asker struct {
 	to        string
 	json      bool
 
-	kube kapi.KubeClient
+	kube controller.KubeClient
 	pod  *core.Pod
 }
 
@@ -68,7 +68,7 @@ func (a *asker) connect(ctx context.Context, name string) error {
 	loaded := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(a.rules, &a.overrides)
 	cfg, err := loaded.ClientConfig()
 	if err == nil {
-		a.kube, err = kapi.NewKubeClient(cfg)
+		a.kube, err = controller.NewKubeClient(cfg)
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "read kubectl's configuration: %w", err).WithNext("see `kubectl config get-contexts`, and --kubeconfig")
@@ -77,18 +77,18 @@ func (a *asker) connect(ctx context.Context, name string) error {
 	if name = strings.TrimPrefix(strings.TrimPrefix(name, "pod/"), "pods/"); len(validation.IsDNS1123Subdomain(name))+len(validation.IsDNS1123Label(ns)) > 0 {
 		return errs.New(errs.Invalid, "%q names no pod in namespace %q", name, ns).WithNext("see `kubectl get pods --all-namespaces`")
 	}
-	switch a.pod, err = kapi.FindObject[core.Pod](ctx, a.kube, kapi.InNamespace(ns, "pods", name)); {
+	switch a.pod, err = controller.FindObject[core.Pod](ctx, a.kube, controller.InNamespace(ns, "pods", name)); {
 	case err != nil:
 		return errs.New(errs.Unavailable, "read pod %s: %w", name, err)
 	case a.pod == nil:
 		return a.missing(ctx, ns, name)
 	}
 	if a.to != "" {
-		if _, err := kapi.GetObject[core.Node](ctx, a.kube, "/api/v1/nodes/"+a.to); apierrors.IsNotFound(err) {
+		if _, err := controller.GetObject[core.Node](ctx, a.kube, "/api/v1/nodes/"+a.to); apierrors.IsNotFound(err) {
 			return errs.New(errs.NotFound, "there is no node %s", a.to).WithNext("see `kubectl get nodes`")
 		}
 	}
-	if _, err := kapi.GetObject[struct{}](ctx, a.kube, "/apis/coordination.k8s.io/v1/namespaces/drover-system/leases/drover-kube"); apierrors.IsNotFound(err) {
+	if _, err := controller.GetObject[struct{}](ctx, a.kube, "/apis/coordination.k8s.io/v1/namespaces/drover-system/leases/drover-kube"); apierrors.IsNotFound(err) {
 		return errs.New(errs.Unavailable, "drover-kube is not installed in this cluster").WithNext("see `drover-kube manifest --help`")
 	}
 	return nil
@@ -96,7 +96,7 @@ func (a *asker) connect(ctx context.Context, name string) error {
 
 // missing returns the error for a pod that does not exist, perhaps because it is between two hops.
 func (a *asker) missing(ctx context.Context, ns, name string) error {
-	if marked, err := kapi.GetObject[core.PodList](ctx, a.kube, kapi.InNamespace(ns, "pods"), "labelSelector", pods.RoleLabel); err == nil {
+	if marked, err := controller.GetObject[core.PodList](ctx, a.kube, controller.InNamespace(ns, "pods"), "labelSelector", pods.RoleLabel); err == nil {
 		for _, p := range marked.Items {
 			if p.Annotations[pods.ReservesNote] == name {
 				return errs.New(errs.Conflict, "pod %s is moving, and is called %s meanwhile", name, p.Name).WithNext("see `kubectl -n %s describe pod %s`", ns, p.Name)
@@ -119,7 +119,7 @@ func (a *asker) mark(ctx context.Context, role pods.Role) (err error) {
 		if err = a.kube.Mark(ctx, a.pod, pods.Marks(role, notes)); !apierrors.IsConflict(err) {
 			return errs.Wrap(err, "mark pod %s", a.pod.Name)
 		}
-		if a.pod, err = kapi.GetObject[core.Pod](ctx, a.kube, kapi.ObjectPath(a.pod)); err != nil {
+		if a.pod, err = controller.GetObject[core.Pod](ctx, a.kube, controller.ObjectPath(a.pod)); err != nil {
 			return err
 		}
 	}
@@ -144,11 +144,11 @@ func (a *asker) examine(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, answersWithin)
 	defer cancel()
 	answered := wait.Until(waiting, pollEvery, func() bool {
-		now, err := kapi.GetObject[core.Pod](waiting, a.kube, kapi.ObjectPath(a.pod))
+		now, err := controller.GetObject[core.Pod](waiting, a.kube, controller.ObjectPath(a.pod))
 		a.pod = cmp.Or(now, a.pod)
 		return apierrors.IsNotFound(err) || err == nil && pods.RoleOf(now) != pods.Examined
 	})
-	found, tidy := pods.Read[[]workerapi.Finding](a.pod, pods.FindingsNote), kapi.Object{"annotations": kapi.Object{pods.FindingsNote: nil}}
+	found, tidy := pods.Read[[]workerapi.Finding](a.pod, pods.FindingsNote), controller.Object{"annotations": controller.Object{pods.FindingsNote: nil}}
 	if pods.RoleOf(a.pod) == pods.Examined {
 		tidy = pods.Marks("", map[string]any{pods.MoveNote: nil})
 	}
@@ -192,7 +192,7 @@ func (a *asker) follow(ctx context.Context) error {
 	began, line, shown := pods.Read[pods.Outcome](a.pod, pods.OutcomeNote).At, map[types.UID]bool{a.pod.UID: true}, map[string]bool{}
 	a.show(ctx, line, shown, false)
 	for wait.Sleep(ctx, pollEvery) {
-		list, err := kapi.GetObject[core.PodList](ctx, a.kube, kapi.InNamespace(a.pod.Namespace, "pods"))
+		list, err := controller.GetObject[core.PodList](ctx, a.kube, controller.InNamespace(a.pod.Namespace, "pods"))
 		if err != nil {
 			continue
 		}
@@ -216,7 +216,7 @@ func (a *asker) follow(ctx context.Context) error {
 
 // show prints the events that drover has added to some pods, and that were not seen yet.
 func (a *asker) show(ctx context.Context, line map[types.UID]bool, seen map[string]bool, aloud bool) {
-	events, err := kapi.GetObject[core.EventList](ctx, a.kube, kapi.InNamespace(a.pod.Namespace, "events"), "fieldSelector", "source=drover")
+	events, err := controller.GetObject[core.EventList](ctx, a.kube, controller.InNamespace(a.pod.Namespace, "events"), "fieldSelector", "source=drover")
 	if err != nil { // the move goes on without them
 		return
 	}
@@ -250,7 +250,7 @@ func (a *asker) conclude(p *core.Pod) error {
 
 // callOff ends a move whose pod does not know of a replacement yet. No other may be: only the record knows where its trees are.
 func (a *asker) callOff(ctx context.Context) error {
-	p, err := kapi.GetObject[core.Pod](ctx, a.kube, kapi.ObjectPath(a.pod))
+	p, err := controller.GetObject[core.Pod](ctx, a.kube, controller.ObjectPath(a.pod))
 	if err == nil && p.UID == a.pod.UID && pods.RoleOf(p) == pods.Leaving {
 		if m := pods.Read[pods.Move](p, pods.MoveNote); m.Next == "" && !m.Evicted && !pods.IsStopover(p) && a.kube.Mark(ctx, p, pods.Marks("", map[string]any{pods.MoveNote: nil})) == nil {
 			return errs.New(errs.Aborted, "the move of pod %s is called off", p.Name)

@@ -23,7 +23,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/operation"
 	"drover/internal/crypto/pki"
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
 )

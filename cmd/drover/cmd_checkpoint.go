@@ -8,9 +8,9 @@ import (
 
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
-	"drover/internal/advice"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/text"
 )
 
 var pageCheckpoint = page{
@@ -46,7 +46,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		report, err := c.Checkpoint(ctx, name, dir, migration.FinalState(final))
 		if err != nil {
-			return advice.SnapshotError(err)
+			return text.SnapshotError(err)
 		}
 		if report.Warning != "" {
 			a.Say("warning: %s", render.OneLine(report.Warning))

@@ -19,7 +19,7 @@ import (
 	"drover/engine/criu"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/linux/owned"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 
@@ -154,8 +154,8 @@ func (d dev) own() error {
 // owned checks that no other user controls the directory. The trees' files and the run state are in directories that
 // only this user can enter.
 func (d dev) owned() error {
-	return cmp.Or(owned.CheckOwnedAbove(d.dir),
-		owned.CheckOwnedTree(d.dir, filepath.Join(d.dir, "run"), filepath.Join(d.dir, "worker", "workloads")))
+	return cmp.Or(osfile.CheckOwnedAbove(d.dir),
+		osfile.CheckOwnedTree(d.dir, filepath.Join(d.dir, "run"), filepath.Join(d.dir, "worker", "workloads")))
 }
 
 // join joins the worker to the cluster if needed, and returns once the coordinator is leader.

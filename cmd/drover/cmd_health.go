@@ -14,7 +14,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 	"drover/internal/errs"
 )
 
@@ -57,7 +57,7 @@ func (a *app) cmdHealth() *cobra.Command {
 	cmd := a.command(pageHealth, func(cmd *cobra.Command, args []string) error {
 		var alone *client.NoLeaderError
 		if err := asked(cmd, args); errors.As(err, &alone) {
-			v.Health = overview.Leaderless(alone.Status, time.Now()).Health
+			v.Health = health.Leaderless(alone.Status, time.Now()).Health
 		} else if err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 var pageJoin = page{
@@ -191,7 +191,7 @@ func (a *app) token(cmd *cobra.Command, given string) (string, error) {
 		if err != nil {
 			return "", errs.New(errs.Failed, "read the token: %w", err)
 		}
-		text, _ := textfile.Decode(content)                      // what is no text is no token
+		text, _ := text.Decode(content)                          // what is no text is no token
 		word, _, _ := strings.Cut(strings.TrimSpace(text), "\n") // drover token new prints more below it
 		return strings.TrimSpace(word), nil
 	}

@@ -10,7 +10,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/coordinator/plan"
+	"drover/coordinator/plans"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 )
@@ -55,7 +55,7 @@ func (a *app) cmdReturn() *cobra.Command {
 		for _, item := range report.Items {
 			if reason.Find(item.Reasons, reason.GroupNotApart).Code != "" { // the plan does not have it
 				a.Say("%s", render.ItemReason(item))
-			} else if plan.HeldByParty(item) {
+			} else if plans.HeldByParty(item) {
 				a.Say("%s: %s", item.Workload, item.Reason)
 			}
 		}

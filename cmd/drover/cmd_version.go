@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"drover/internal/releases"
+	"drover/internal/protocol"
 )
 
 var pageVersion = page{
@@ -26,7 +26,7 @@ func (a *app) cmdVersion() *cobra.Command {
 }
 
 func versionOf() versionView {
-	return versionView{version(), releases.CurrentRelease, releases.Commit(version()), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	return versionView{version(), protocol.CurrentRelease, protocol.Commit(version()), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 }
 
 // versionLine returns the output of `drover --version`.
@@ -46,9 +46,9 @@ func version() string {
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return releases.CurrentRelease
+		return protocol.CurrentRelease
 	}
-	return releases.Version(info.Settings)
+	return protocol.Version(info.Settings)
 }
 
 type versionView struct {

@@ -7,17 +7,16 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/protocol"
-	"drover/internal/releases"
 	workerapi "drover/worker/api"
 )
 
 func TestTheVersionHasTheReleaseAndTheCommit(t *testing.T) {
-	if v := versionOf(); !strings.HasPrefix(v.Version, releases.CurrentRelease) || v.Release != releases.CurrentRelease {
+	if v := versionOf(); !strings.HasPrefix(v.Version, protocol.CurrentRelease) || v.Release != protocol.CurrentRelease {
 		t.Errorf("a plain build says %+v", v)
 	}
 	defer func(was string) { release = was }(release)
-	release = releases.CurrentRelease + "+20261226.090500.gae23504"
-	if v := versionOf(); v.Version != release || v.Release != releases.CurrentRelease || v.Commit != "ae23504" {
+	release = protocol.CurrentRelease + "+20261226.090500.gae23504"
+	if v := versionOf(); v.Version != release || v.Release != protocol.CurrentRelease || v.Commit != "ae23504" {
 		t.Errorf("a build by make says %+v", v)
 	}
 }
@@ -26,7 +25,7 @@ func TestOlderMembersAreShownWithTheirRelease(t *testing.T) {
 	host := func(version string) api.Host {
 		return api.Host{Name: "alpha", Facts: workerapi.HostFacts{Version: version, CPUs: 1}}
 	}
-	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(releases.CurrentRelease)
+	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(protocol.CurrentRelease)
 	var mixed, same, one, status strings.Builder
 	render.Hosts{second, present}.WriteText(&mixed)
 	render.Hosts{second, second, host("")}.WriteText(&same)

@@ -24,7 +24,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // TestDocuments holds that what the documents take from the code is what the code says. `go generate ./cmd/drover` rewrites it.

@@ -12,7 +12,7 @@ import (
 
 	"drover/cmd/drover/internal/definition"
 	"drover/internal/errs"
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 // maxEnvFile limits an environment file. It exceeds the kernel's limit for a program's environment.
@@ -70,7 +70,7 @@ func (a *app) envText(file string) ([]byte, error) {
 // "export" and quotes around a whole value are dropped, and nothing is expanded. The warnings are about what a shell
 // would read differently. They quote no value, which may be a secret.
 func parseEnv(file string, content []byte) (all, warnings []string, err error) {
-	text, ok := textfile.Decode(content)
+	text, ok := text.Decode(content)
 	if !ok {
 		return nil, nil, errs.New(errs.Invalid, "the environment file %s is not UTF-8 text", file).WithNext("save it as UTF-8")
 	}

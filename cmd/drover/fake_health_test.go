@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -25,8 +25,8 @@ func (f *fake) Mute(_ context.Context, req api.MuteRequest) (api.Health, error) 
 		{Subject: api.Subject{Kind: api.KindHost, Name: "delta"}, Severity: api.HealthError, Reason: f.hosts["delta"].Reasons[0]},
 	}
 	now := time.Now()
-	mute := record.Mute{Mute: api.Mute{By: "me", Until: now.Add(req.For)}, Extent: overview.Extent(all, req.Code)}
-	return overview.Summarize(all, map[string]record.Mute{req.Code: mute}, now), nil
+	mute := record.Mute{Mute: api.Mute{By: "me", Until: now.Add(req.For)}, Extent: health.Extent(all, req.Code)}
+	return health.Summarize(all, map[string]record.Mute{req.Code: mute}, now), nil
 }
 
 func (f *fake) Explain(_ context.Context, name string) (api.Explanation, error) {

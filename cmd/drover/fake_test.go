@@ -11,7 +11,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/coordinator/plan"
+	"drover/coordinator/plans"
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -291,7 +291,7 @@ func (f *fake) Apply(_ context.Context, spec api.PlanSpec) (api.Plan, error) {
 		p.Items = append(p.Items, r)
 	}
 	if spec.DryRun {
-		return p, plan.Validate(spec)
+		return p, plans.Validate(spec)
 	}
 	begins := api.Plan{Spec: spec, State: api.PlanScheduled, Created: longAgo, NextRun: longAgo}
 	if spec.StartAt.After(time.Now()) {

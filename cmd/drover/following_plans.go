@@ -8,7 +8,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/coordinator/plan"
+	"drover/coordinator/plans"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -56,8 +56,8 @@ func planOutcome(p api.Plan) error {
 		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
 	}
 	next := "drover show plan/" + p.Spec.Name + " says why"
-	if p.Spec.OnFailure != "move-back" && slices.ContainsFunc(p.Items, plan.HeldByParty) {
-		next += "; " + plan.SplitAdvice
+	if p.Spec.OnFailure != "move-back" && slices.ContainsFunc(p.Items, plans.HeldByParty) {
+		next += "; " + plans.SplitAdvice
 	}
 	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
 		WithNext("%s", next)

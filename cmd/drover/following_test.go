@@ -13,7 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 // watched is a migration on a terminal, with a person who can be asked.

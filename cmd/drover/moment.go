@@ -7,7 +7,7 @@ import (
 
 	"drover/configs"
 	"drover/internal/errs"
-	"drover/internal/wallclock"
+	"drover/internal/schedule"
 )
 
 // dayTimes and dates are the accepted layouts of a time of day and of a date with a time, longest first. The caller
@@ -91,7 +91,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 // onDay returns when the clocks of now's zone show a time of day, first and last, some days from now.
 func onDay(now time.Time, days int, clock time.Time) []time.Time {
 	reading := time.Date(now.Year(), now.Month(), now.Day()+days, clock.Hour(), clock.Minute(), clock.Second(), 0, time.UTC)
-	first, last := wallclock.Shown(reading, now.Location())
+	first, last := schedule.Shown(reading, now.Location())
 	return []time.Time{first.In(now.Location()), last.In(now.Location())}
 }
 
@@ -108,7 +108,7 @@ func parseDate(text string, zone *time.Location) (time.Time, error) {
 	}
 	for _, layout := range unzoned {
 		if t, err := time.Parse(layout, text); err == nil {
-			first, _ := wallclock.Shown(t, zone)
+			first, _ := schedule.Shown(t, zone)
 			return first.In(zone), nil
 		}
 	}

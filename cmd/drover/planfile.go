@@ -10,12 +10,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"drover/cmd/drover/internal/yamldoc"
+	"drover/cmd/drover/internal/definition"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/textfile"
+	"drover/internal/text"
 	workerapi "drover/worker/api"
 )
 
@@ -43,21 +43,21 @@ func (a *app) planText(file, verb string) ([]byte, error) {
 	case len(content) > maxPlan:
 		return nil, errs.New(errs.Invalid, "plan %s is larger than %d bytes", file, maxPlan)
 	}
-	if decoded, ok := textfile.Decode(content); ok { // else the parser says what is wrong
+	if decoded, ok := text.Decode(content); ok { // else the parser says what is wrong
 		return []byte(decoded), nil
 	}
 	return content, nil
 }
 
 // planReader reads a plan of moves or a site's plan.
-type planReader struct{ yamldoc.YAMLReader }
+type planReader struct{ definition.YAMLReader }
 
 // readPlan reads the text of file as a plan of migrations. The cluster checks what only it can know.
 func readPlan(file string, text []byte) (api.PlanSpec, error) {
 	var r planReader
 	var s api.PlanSpec
 	r.Synonyms = map[string]string{"deadline": "start_within"} // a move's options have no start_within
-	r.Document(text, "a plan", yamldoc.YAMLKeys{
+	r.Document(text, "a plan", definition.YAMLKeys{
 		"name":         func(n *yaml.Node) { s.Name = r.Word(n) },
 		"migrations":   func(n *yaml.Node) { s.Migrations = r.moves(n) },
 		"parallel":     func(n *yaml.Node) { s.Parallel = r.Number(n) },
@@ -84,7 +84,7 @@ func (r *planReader) moves(list *yaml.Node) (all []api.PlanItem) {
 	for _, at := range r.List(list) {
 		var m api.PlanItem
 		before := len(r.Problems)
-		r.Fields(at, "a move", yamldoc.YAMLKeys{
+		r.Fields(at, "a move", definition.YAMLKeys{
 			"workload": func(n *yaml.Node) { m.Workload = r.Word(n) },
 			"to":       func(n *yaml.Node) { m.To = r.Word(n) },
 			"options":  func(n *yaml.Node) { m.Options = r.options(n) },
@@ -100,7 +100,7 @@ func (r *planReader) moves(list *yaml.Node) (all []api.PlanItem) {
 func (r *planReader) options(at *yaml.Node) (o workerapi.MoveOptions) {
 	var fallback string
 	before := len(r.Problems)
-	r.Fields(at, "options", yamldoc.YAMLKeys{
+	r.Fields(at, "options", definition.YAMLKeys{
 		"policy":             func(n *yaml.Node) { o.Policy = migration.Policy(r.Keyword(n)) },
 		"mode":               func(n *yaml.Node) { o.Mode = migration.Mode(r.Keyword(n)) },
 		"fallback":           func(n *yaml.Node) { fallback = r.Keyword(n) },

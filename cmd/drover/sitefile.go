@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"drover/cmd/drover/internal/yamldoc"
+	"drover/cmd/drover/internal/definition"
 	"drover/coordinator/api"
 	"drover/internal/model/workload"
 )
@@ -29,7 +29,7 @@ func (a *app) readSite(file string) ([]api.Group, error) {
 		return nil, err
 	}
 	r := siteReader{lines: map[string]int{}}
-	r.Document(text, "a site's plan", yamldoc.YAMLKeys{"groups": r.readGroups})
+	r.Document(text, "a site's plan", definition.YAMLKeys{"groups": r.readGroups})
 	switch err := api.CheckSite(r.groups); {
 	case len(r.Problems) > 0:
 	case len(r.groups) == 0:
@@ -50,7 +50,7 @@ func (r *siteReader) readGroups(list *yaml.Node) {
 	for i, at := range r.List(list) {
 		var g api.Group
 		before := len(r.Problems)
-		r.Fields(at, "a group", yamldoc.YAMLKeys{
+		r.Fields(at, "a group", definition.YAMLKeys{
 			"name":       func(n *yaml.Node) { g.Name = r.Word(n) },
 			"workloads":  func(n *yaml.Node) { g.Workloads = r.members(n) },
 			"within":     func(n *yaml.Node) { g.Within = r.span(n) },
@@ -71,7 +71,7 @@ func (r *siteReader) members(list *yaml.Node) (all []api.GroupMember) {
 		var flags probeFlags
 		before := len(r.Problems)
 		if r.Resolve(at).Kind == yaml.MappingNode {
-			r.Fields(at, "a service", yamldoc.YAMLKeys{
+			r.Fields(at, "a service", definition.YAMLKeys{
 				"workload": func(n *yaml.Node) { name = r.Word(n) },
 				"tcp":      func(n *yaml.Node) { flags.tcp = r.probe(n) },
 				"http":     func(n *yaml.Node) { flags.http = r.probe(n) },

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"drover/internal/typo"
+	"drover/internal/text"
 )
 
 // synonyms maps words that people try as commands to the commands that do that.
@@ -24,7 +24,7 @@ func similar(cmd *cobra.Command, word string) []string {
 	}
 	near := cmd.SuggestionsFor(word)
 	for _, c := range cmd.Commands() {
-		if len(near) == 0 && !c.Hidden && typo.Meant(word, []string{c.Name()}) != "" {
+		if len(near) == 0 && !c.Hidden && text.Meant(word, []string{c.Name()}) != "" {
 			near = []string{c.Name()}
 		}
 	}
@@ -39,7 +39,7 @@ func meantFlag(cmd *cobra.Command, err error) string {
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if name := typo.Meant(unknown.GetSpecifiedName(), names); name != "" {
+	if name := text.Meant(unknown.GetSpecifiedName(), names); name != "" {
 		return "; did you mean --" + name + "?"
 	}
 	return ""

@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/internal/window"
+	"drover/internal/schedule"
 	workerapi "drover/worker/api"
 )
 
@@ -45,7 +45,7 @@ type MaintenanceSpec struct {
 	Command  string        `json:"command"`             // for /bin/sh -c, as root
 	NoReboot bool          `json:"no_reboot,omitempty"` // no new boot id is waited for
 	Timeout  time.Duration `json:"timeout_ns"`          // for one host, from its command until it is back
-	Window   string        `json:"window,omitempty"`    // see window.ParseWindow
+	Window   string        `json:"window,omitempty"`    // see schedule.ParseWindow
 	Return   bool          `json:"return,omitempty"`    // workloads go back to a host that is done
 	// MaxParallel, Options and Split are those of its drains.
 	MaxParallel int                   `json:"max_parallel,omitempty"`
@@ -83,7 +83,7 @@ func (s MaintenanceSpec) Check() error {
 		}
 	}
 	if s.Window != "" {
-		if _, err := window.ParseWindow(s.Window); err != nil {
+		if _, err := schedule.ParseWindow(s.Window); err != nil {
 			return err
 		}
 	}

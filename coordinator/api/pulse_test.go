@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/model/workload"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 func drawHeartbeat(t *rapid.T) (hb Heartbeat) {

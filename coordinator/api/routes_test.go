@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"drover/internal/rpc/call/calltest"
+	"drover/testenv/calltest"
 	workerapi "drover/worker/api"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/protocol"
-	"drover/transfer/transfertest"
+	"drover/testenv/transfertest"
 )
 
 // three is a cluster of nodes with their logs on the disk of this machine, and half a millisecond from each to each other.

@@ -11,14 +11,14 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // fsm adapts the record to Raft. Raft calls it from one goroutine; mu guards the record against readers.
 type fsm struct {
 	mu      sync.RWMutex
 	state   *record.State
-	changed notify.Signal
+	changed wait.Signal
 	// outdated is set by the first command that this release does not know, or by stop. The state then stays as it is.
 	outdated error
 	stopped  chan struct{} // closed when outdated is set

@@ -16,7 +16,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/protocol"
-	"drover/transfer/transfertest"
+	"drover/testenv/transfertest"
 )
 
 // lab is nodes on a network in memory.

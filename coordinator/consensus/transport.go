@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // transport is Raft's network transport with corrections. This file has what a leader sends, and what it learns from
@@ -24,7 +24,7 @@ type transport struct {
 	mu        sync.Mutex
 	closing   bool
 	followers map[raft.ServerID]follower
-	answered  notify.Signal
+	answered  wait.Signal
 }
 
 // follower is what the leader knows of a member from its replies to Raft's requests.

@@ -12,7 +12,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/notify"
 	"drover/internal/wait"
 )
 
@@ -45,7 +44,7 @@ type job struct {
 	retryUntil  time.Time
 
 	saving  chan struct{} // is held while an entry goes into the record, which keeps them in order
-	changed notify.Signal
+	changed wait.Signal
 
 	mu      sync.Mutex
 	state   api.Operation

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/protect"
+	"drover/coordinator/protection"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
@@ -171,7 +171,7 @@ func (p *protecting) divide(ctx context.Context, w api.Workload, others []api.Wo
 	if len(own.With)+len(members) > api.PreviousMaxWith {
 		status, err = p.calls.Cluster(ctx)
 	}
-	with, apart = protect.Share(own, members, status.Format)
+	with, apart = protection.Share(own, members, status.Format)
 	return with, apart, err
 }
 

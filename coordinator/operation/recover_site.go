@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/site"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
@@ -32,7 +31,7 @@ func recoverSite(ctx context.Context, j *job) error {
 		_, isOwnWork[m.Name] = j.recoveredBefore(m)
 	}
 	works := 0
-	site.RecoverSite(ctx, *j.req.Site, siteSteps{j.calls, j}, func(r api.SiteResult) {
+	RecoverSite(ctx, *j.req.Site, siteSteps{j.calls, j}, func(r api.SiteResult) {
 		r.Already = r.Already && !isOwnWork[r.Workload]
 		if r.State == api.SiteWorks {
 			works++
@@ -54,7 +53,7 @@ func recoverSite(ctx context.Context, j *job) error {
 
 // siteSteps makes the calls of a site's recovery that need its submitter's role into steps of the operation.
 type siteSteps struct {
-	site.SiteCluster
+	SiteCluster
 	job *job
 }
 

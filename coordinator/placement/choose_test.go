@@ -10,7 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 	workerapi "drover/worker/api"
 )
 

@@ -11,6 +11,6 @@
 //   - Refuse the feature where it is admitted while the level is protocol.Previous, or clear its fields in previous.go.
 //   - Make new behaviour of an apply method depend on a predicate in legacy.go.
 //
-// coordinator/consensus replicates the record, and coordinator/drive acts on it. Start with state.go, then command.go
+// coordinator/consensus replicates the record, and coordinator/moves acts on it. Start with state.go, then command.go
 // and migrations.go.
 package record

@@ -12,7 +12,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
 	"drover/internal/protocol"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 // TestWhateverIsProposedTheRecordKeepsItsPromises throws commands in any order at the record, right ones and stale ones, and

@@ -13,7 +13,7 @@ import (
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 var inner = routes.Network{Name: "inner", Range: netip.MustParsePrefix("10.88.0.0/16"), MTU: 1450}

@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
-	"drover/internal/protocol/protocoltest"
+	"drover/testenv/protocoltest"
 )
 
 // onceRisen are the changes that are proposed only once the level has risen.

@@ -11,7 +11,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/internal/wallclock"
+	"drover/internal/schedule"
 	workerapi "drover/worker/api"
 )
 
@@ -144,7 +144,7 @@ func (r *rebuilder) collect() {
 		}
 		for _, kept := range survey.Points {
 			r.points[kept.Workload] = max(r.points[kept.Workload], kept.Epoch)
-			r.branches[kept.Workload] = wallclock.Later(r.branches[kept.Workload], kept.Branch)
+			r.branches[kept.Workload] = schedule.Later(r.branches[kept.Workload], kept.Branch)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func (r *rebuilder) correct(name string, open *move) error {
 		r.note("%s was not in the record, and is added", name)
 	}
 	was := w
-	w.Branch = wallclock.Later(w.Branch, r.branches[name])
+	w.Branch = schedule.Later(w.Branch, r.branches[name])
 	w.Output, w.Lease, w.Since = nil, nil, r.c.time // its host may have been told otherwise since
 	if m, ok := r.Migrations[w.Migration]; ok {
 		w.Owner, w.Epoch, w.Migration = m.Source, m.Epoch, "" // its verdict may never have been given
@@ -318,7 +318,7 @@ func (r *rebuilder) lose(w Workload) Workload {
 	}
 	w.Epoch = max(w.Epoch, r.points[w.Name], r.highest[w.Name]) + skippedEpochs
 	w.FilesUnsure = true
-	w.Branch = wallclock.Later(r.c.time, w.Branch.Add(1))
+	w.Branch = schedule.Later(r.c.time, w.Branch.Add(1))
 	if w.Ended() {
 		return w
 	}

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/vmflags"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
@@ -27,7 +26,7 @@ type accounts struct {
 }
 
 // flags returns the reader of mapping flags. The first call takes 10 ms or more, so it is made before the freeze.
-var flags = sync.OnceValues(vmflags.newVMFlagsReader)
+var flags = sync.OnceValues(newVMFlagsReader)
 
 // muchMemory is the resident size, in bytes, above which replacing a process's smaps pays off.
 const muchMemory = 16 << 20

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"

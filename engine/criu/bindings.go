@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/hostaddr"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"drover/engine"
+	"drover/engine/conns"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )
@@ -20,7 +20,7 @@ import (
 type hiddenFiles struct {
 	onHost func() map[int]int // as in hiddenMemory
 	// choice waits for the result of startHidingFiles. It is nil before, and CRIU is then shown everything.
-	choice  atomic.Pointer[func() carry.Choice]
+	choice  atomic.Pointer[func() conns.Choice]
 	written func() error // waits until the choice is in the images; set with choice
 	listed  map[int]int  // how many descriptors CRIU has got of each listing that it has begun, by pid on this host
 }
@@ -31,10 +31,10 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 	if !o.CarryConnections || !o.TCPEstablished && !d.open {
 		return nil
 	}
-	if !(carry.Tree{Root: d.tree.Pid, Cgroup: d.tree.Cgroup, HasNetwork: d.network != "" || netnsOf(d.tree.Pid) == "", HidesForks: d.tasks != nil}).Fits() {
+	if !(conns.Tree{Root: d.tree.Pid, Cgroup: d.tree.Cgroup, HasNetwork: d.network != "" || netnsOf(d.tree.Pid) == "", HidesForks: d.tasks != nil}).Fits() {
 		return nil
 	}
-	if err := carry.Available(); err != nil {
+	if err := conns.Available(); err != nil {
 		d.engine.log.Info("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "reason", err)
 		return nil
 	}
@@ -42,23 +42,23 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 }
 
 // startHidingFiles begins to choose the descriptors of the frozen tree, whose connections must be locked. It first
-// waits for mayRead. If either fails, CRIU is shown them all. pids and whole are as for carry.Choose, and may be nil. Only
+// waits for mayRead. If either fails, CRIU is shown them all. pids and whole are as for conns.Choose, and may be nil. Only
 // the first call counts.
 func (d *dump) startHidingFiles(mayRead func() error, pids []int, whole map[int]bool) {
 	if d.files == nil || d.files.choice.Load() != nil {
 		return
 	}
-	choice := sync.OnceValue(func() carry.Choice {
+	choice := sync.OnceValue(func() conns.Choice {
 		if mayRead() != nil {
-			return carry.Choice{}
+			return conns.Choice{}
 		}
 		if pids == nil {
 			pids = proc.Below(d.tree.Pid)
 		}
-		c, err := carry.Choose(pids, whole)
+		c, err := conns.Choose(pids, whole)
 		if err != nil {
 			d.engine.log.Warn("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "error", err)
-			return carry.Choice{}
+			return conns.Choice{}
 		}
 		return c
 	})
@@ -72,9 +72,9 @@ func (d *dump) startHidingFiles(mayRead func() error, pids []int, whole map[int]
 }
 
 // chosen waits until the descriptors are chosen. h may be nil.
-func (h *hiddenFiles) chosen() carry.Choice {
+func (h *hiddenFiles) chosen() conns.Choice {
 	if h == nil || h.choice.Load() == nil {
-		return carry.Choice{}
+		return conns.Choice{}
 	}
 	return (*h.choice.Load())()
 }

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"drover/engine/track/inject"
+	"drover/engine/conns"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/tasks"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
-	"drover/internal/linux/cloning"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 )
 
@@ -116,7 +116,7 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 }
 
 // offer returns the descriptors that plain forks can take by themselves, and the pid of the injector that has them.
-func (c *carriedFiles) offer(ctx context.Context, root int, forks []int) (builder int, offered map[int]cloning.CarriedSockets, err error) {
+func (c *carriedFiles) offer(ctx context.Context, root int, forks []int) (builder int, offered map[int]tasks.CarriedSockets, err error) {
 	if c.list == nil || len(forks) == 0 {
 		return 0, nil, nil
 	}
@@ -152,7 +152,7 @@ func (c *carriedFiles) release(root int) error {
 		return err
 	}
 	c.released = true
-	return carry.Release(list, root)
+	return conns.Release(list, root)
 }
 
 // retract undoes release before the tree is killed, so that its connections end silently.
@@ -162,7 +162,7 @@ func (c *carriedFiles) retract(root int) {
 	}
 	c.released = false
 	list, _ := c.list() // release has read it
-	if err := carry.Retract(list, root); err != nil {
+	if err := conns.Retract(list, root); err != nil {
 		c.engine.log.Warn("only the fence keeps the copy from closing its connections", "error", err)
 	}
 }

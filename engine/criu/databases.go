@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/tasks"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/plain"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sqlite"
 )
@@ -44,7 +44,7 @@ func (o openDatabases) note(d proc.Descriptor) {
 }
 
 // noteForks adds the databases of plain forks. Those of their parents must have been noted.
-func (o openDatabases) noteForks(choice *plain.Choice) {
+func (o openDatabases) noteForks(choice *tasks.Choice) {
 	mayInherit := len(o) > 0
 	for pid, all := range choice.Descriptors() {
 		var likely []int
@@ -89,7 +89,7 @@ func (d *dump) findRecordsEarly() {
 		return
 	}
 	open := openDatabases{}
-	for fd := range fdtable.NotConnections(proc.Tree(d.tree.Pid, d.tree.Cgroup)...) {
+	for fd := range bpf.NotConnections(proc.Tree(d.tree.Pid, d.tree.Cgroup)...) {
 		open.note(fd)
 	}
 	_, _ = d.engine.findRecords(d.tree, open) // the freeze searches again

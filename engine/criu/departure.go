@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )

@@ -4,7 +4,7 @@
 // nothing of workloads, and of the network only CRIU's lock rules. Start with Engine.Dump in dump.go, whose steps are
 // in dump_steps.go, and Engine.Restore in restore.go. swrk.go has the RPC protocol, and explain.go reads the log. Most
 // other files each work around one limit of CRIU. Several use an injector: a helper process that makes system calls
-// inside another process with ptrace (engine/track/inject).
+// inside another process with ptrace (engine/inject).
 //
 // A process that calls Restore should be a child subreaper (prctl PR_SET_CHILD_SUBREAPER), so that the restored root
 // becomes its child when CRIU exits.
@@ -12,8 +12,8 @@
 // # Hiding memory from a dump
 //
 // The time of a full dump and restore grows with the memory. drover therefore has CRIU handle only the state of the
-// processes, and transfers the memory itself. It also hides quiet connections ([drover/internal/linux/carry]) and plain
-// threads and forks ([drover/internal/linux/plain]). Every dump hides io_uring ([drover/internal/linux/iouring]).
+// processes, and transfers the memory itself. It also hides quiet connections ([drover/engine/conns]) and plain
+// threads and forks ([drover/engine/tasks]). Every dump hides io_uring ([drover/engine/iouring]).
 //
 // CRIU finds a process's pages with PAGEMAP_SCAN. drover runs CRIU under a seccomp filter that redirects this call, and
 // answers that private anonymous mappings are empty. One answer covers the whole process. drover scans the pages

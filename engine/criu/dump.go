@@ -12,10 +12,10 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
+	"drover/engine/calls"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
 	"drover/internal/wait"

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/conns"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
 )
@@ -62,7 +62,7 @@ func shutDownPages(pages *os.File) {
 
 // silence keeps the connections that were hidden from CRIU from telling their peers of the tree's end.
 func (d *dump) silence() error {
-	if err := carry.Silence(osfile.Path(d.s.images, "."), d.tree.Pid); err != nil {
+	if err := conns.Silence(osfile.Path(d.s.images, "."), d.tree.Pid); err != nil {
 		d.engine.log.Warn("connections that have moved may be closed from this host", "pid", d.tree.Pid, "error", err)
 	}
 	return nil

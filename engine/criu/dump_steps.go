@@ -12,11 +12,11 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/taskstate"
 )
 
 // dumpSteps is what drover does while CRIU dumps a tree. CRIU stops at three points, sends a notification and waits for

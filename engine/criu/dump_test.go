@@ -12,7 +12,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/model/migration"
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 // saying is a shell script for an impostor that answers each message with the next of these.

@@ -16,15 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/calls"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/engine/track"
-	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
-	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/resume"
 )
 
 // defaultTimeout bounds how long CRIU may take to carry a verdict out.
@@ -48,7 +46,7 @@ type Engine struct {
 	log      *slog.Logger
 	tracks   bool
 	injector func() (*inject.Injector, error)
-	resumer  *resume.Resumer
+	resumer  *calls.Resumer
 	churning sync.Map // of engine.Tree; see churn.go
 	unplain  sync.Map // of engine.Tree; see withoutHiding
 	faulting sync.Map // of engine.Tree; see faults.go
@@ -66,7 +64,7 @@ func New(c Config) *Engine {
 	}
 	e := &Engine{path: c.Path, log: c.Log, tracks: !c.NoTracking, injector: c.Injector}
 	if inject.Supported {
-		e.resumer = resume.NewResumer(c.Injector, c.Log)
+		e.resumer = calls.NewResumer(c.Injector, c.Log)
 	}
 	return e
 }
@@ -133,7 +131,7 @@ func (e *Engine) startFailed(err error) error {
 func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	wp := track.ProbeWP()
 	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil}
-	if e.tracks && (wp != nil || !mmwatch.StayAttached()) { // programs that stay would slow the host's page faults for nothing
+	if e.tracks && (wp != nil || !track.StayAttached()) { // programs that stay would slow the host's page faults for nothing
 		f.DirtyBits = bitsWork() == nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -251,4 +249,4 @@ func netnsOf(pid int) string {
 }
 
 // bitsWork probes the softdirty tracker once, because the probe patches the kernel's code.
-var bitsWork = sync.OnceValue(mmwatch.ProbeMMWatch)
+var bitsWork = sync.OnceValue(track.ProbeMMWatch)

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"drover/engine"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/watches"
 )
 
 // The kernel has no way to put an event into an inotify queue, so a dump must find every queue empty.
@@ -25,7 +25,7 @@ const emptyWithin = 20 * time.Millisecond
 // For a restore point it leaves out every queue that the tree does not empty, because a point without the events is
 // better than none.
 func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if d.Object() == "anon_inode:inotify" {
 			all = append(all, queue{d.Pid, d.FD})
 		}
@@ -39,11 +39,11 @@ func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
 		}
 	}
 	return slices.DeleteFunc(all, func(q queue) bool {
-		return slices.Contains(unread, q) && (point || watches.SeesReads(q.pid, q.fd))
+		return slices.Contains(unread, q) && (point || taskstate.SeesReads(q.pid, q.fd))
 	})
 }
 
-func (q queue) empty() bool { return !watches.HasUnreadEvents(q.pid, q.fd) }
+func (q queue) empty() bool { return !taskstate.HasUnreadEvents(q.pid, q.fd) }
 
 // noEventsWait fails if a queue of the frozen tree has events.
 func noEventsWait(t engine.Tree, queues []queue) error {

@@ -3,7 +3,7 @@ package criu
 import (
 	"context"
 
-	"drover/internal/linux/calls"
+	"drover/engine/calls"
 	"drover/internal/linux/proc"
 )
 

@@ -3,7 +3,7 @@ package criu
 import (
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // markUnwritten marks the FIFOs that the frozen tree only reads, and in which it finds neither data nor a hang-up.

@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/iouring"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
-	"drover/internal/linux/iouring"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
 
 // A process with a seccomp filter may not suspend or read the filters of others (check_ptrace_options and
-// seccomp_get_filter in Linux), and a CRIU with an interceptor has a filter. drover's own filter on trees (internal/linux/iouring)
+// seccomp_get_filter in Linux), and a CRIU with an interceptor has a filter. drover's own filter on trees (engine/iouring)
 // needs neither: it allows every call that CRIU makes inside a tree, and drover writes its image. So CRIU is told that
 // the filter is suspended and that there is none to read.
 

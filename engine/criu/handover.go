@@ -6,16 +6,15 @@ import (
 	"sync"
 
 	"drover/engine"
-	"drover/internal/linux/calls"
+	"drover/engine/calls"
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/resume"
 )
 
 // handover passes a dumped tree from CRIU to an injector. CRIU leaves the system calls that it has interrupted in a wrong
 // state (see package calls), which only a tracer can put right. So the tree's cgroup is frozen whenever CRIU lets it go.
 type handover struct {
-	*resume.Freeze
+	*calls.Freeze
 	tree engine.Tree
 
 	mu     sync.Mutex              // an interceptor calls hold

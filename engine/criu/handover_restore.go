@@ -9,7 +9,7 @@ import (
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
-	"drover/internal/linux/calls"
+	"drover/engine/calls"
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/osfile"
 )

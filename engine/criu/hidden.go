@@ -13,10 +13,9 @@ import (
 	"unsafe"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/pagemap"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
@@ -69,7 +68,7 @@ func (e *Engine) newHiddenMemory(req engine.DumpRequest) *hiddenMemory {
 		return u
 	}
 	u.answer = u.scanned
-	if !pagemap.HasScan() {
+	if !proc.HasScan() {
 		u.read, u.mayRead = u.entriesRead, u.concernsHidden
 	}
 	if req.LazyShared {

@@ -9,9 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/pagemap"
 	"drover/internal/linux/proc"
 )
 
@@ -20,8 +19,8 @@ import (
 
 // A pread is intercepted from this offset and size on. CRIU is shown the pages of other reads, and dumps them.
 const (
-	leastOffset = 4 << 20 / image.PageSize * pagemap.PagemapEntrySize // spares the dynamic loader's reads
-	leastSize   = 32 * pagemap.PagemapEntrySize                       // an answer costs as much as dumping that many pages
+	leastOffset = 4 << 20 / image.PageSize * proc.PagemapEntrySize // spares the dynamic loader's reads
+	leastSize   = 32 * proc.PagemapEntrySize                       // an answer costs as much as dumping that many pages
 )
 
 // readFilter returns the part of a seccomp filter that intercepts pread. It goes on with the next part for other calls.
@@ -58,13 +57,13 @@ type readCall struct {
 // concernsHidden reports whether a process's read of a descriptor covers hidden memory. It is faster than entriesRead.
 func (u *hiddenMemory) concernsHidden(pid int, fd, size, offset uint64) bool {
 	s, err := u.space(proc.Path(pid, "fd/"+strconv.FormatUint(fd, 10)))
-	return err == nil && len(overlapping(s.may, offset/pagemap.PagemapEntrySize*image.PageSize, (offset+size)/pagemap.PagemapEntrySize*image.PageSize)) > 0
+	return err == nil && len(overlapping(s.may, offset/proc.PagemapEntrySize*image.PageSize, (offset+size)/proc.PagemapEntrySize*image.PageSize)) > 0
 }
 
 // entriesRead answers a read of a pagemap as the kernel would, but as if the hidden mappings had no pages. It returns
 // false if the kernel is to answer.
 func (u *hiddenMemory) entriesRead(c readCall) bool {
-	if c.size%pagemap.PagemapEntrySize != 0 || c.offset%pagemap.PagemapEntrySize != 0 || c.buffer%pagemap.PagemapEntrySize != 0 {
+	if c.size%proc.PagemapEntrySize != 0 || c.offset%proc.PagemapEntrySize != 0 || c.buffer%proc.PagemapEntrySize != 0 {
 		return false
 	}
 	s, err := u.space(osfile.Path(c.file))
@@ -72,26 +71,26 @@ func (u *hiddenMemory) entriesRead(c readCall) bool {
 		return false
 	}
 	var own *os.File // CRIU's pagemap, if the read is worth it
-	if c.size > 4*perWrite*pagemap.PagemapEntrySize {
+	if c.size > 4*perWrite*proc.PagemapEntrySize {
 		if own, err = os.Open(proc.Path(c.pid, "pagemap")); err != nil {
 			return false
 		}
 		defer own.Close()
 	}
-	left := c.size / pagemap.PagemapEntrySize
-	buf := make([]pagemap.PagemapEntry, min(left, perWrite))
-	for addr := c.offset / pagemap.PagemapEntrySize * image.PageSize; left > 0; {
-		entries := buf[:min(left, perWrite-uint64(c.buffer)/pagemap.PagemapEntrySize%perWrite)] // aligned, so that it touches no page of the next
+	left := c.size / proc.PagemapEntrySize
+	buf := make([]proc.PagemapEntry, min(left, perWrite))
+	for addr := c.offset / proc.PagemapEntrySize * image.PageSize; left > 0; {
+		entries := buf[:min(left, perWrite-uint64(c.buffer)/proc.PagemapEntrySize%perWrite)] // aligned, so that it touches no page of the next
 		n := uint64(len(entries))
-		if shown := overlapping(s.shown, addr, addr+n*image.PageSize); len(shown) > 0 || own == nil || !isUntouched(own, uint64(c.buffer), n*pagemap.PagemapEntrySize) {
+		if shown := overlapping(s.shown, addr, addr+n*image.PageSize); len(shown) > 0 || own == nil || !isUntouched(own, uint64(c.buffer), n*proc.PagemapEntrySize) {
 			if readShown(c.file, shown, addr, entries) != nil {
 				return false
 			}
-			if _, err := c.memory.WriteAt(pagemap.PagemapBytes(entries), c.buffer); err != nil {
+			if _, err := c.memory.WriteAt(proc.PagemapBytes(entries), c.buffer); err != nil {
 				return false
 			}
 		}
-		c.buffer, addr, left = c.buffer+int64(n*pagemap.PagemapEntrySize), addr+n*image.PageSize, left-n
+		c.buffer, addr, left = c.buffer+int64(n*proc.PagemapEntrySize), addr+n*image.PageSize, left-n
 	}
 	return true
 }
@@ -99,10 +98,10 @@ func (u *hiddenMemory) entriesRead(c readCall) bool {
 // isUntouched reports whether a part of CRIU's buffer has no page, and so reads as zeros. Writing those would make CRIU
 // take 2 MiB for each GiB of the largest mapping.
 func isUntouched(own *os.File, addr, size uint64) bool {
-	var pages [perWrite * pagemap.PagemapEntrySize / image.PageSize]pagemap.PagemapEntry
+	var pages [perWrite * proc.PagemapEntrySize / image.PageSize]proc.PagemapEntry
 	all := pages[:(addr%image.PageSize+size+image.PageSize-1)/image.PageSize]
-	zero := pagemap.ZeroPageEntry()
-	return pagemap.ReadPagemap(own, addr, all) == nil && !slices.ContainsFunc(all, func(e pagemap.PagemapEntry) bool { return e.Private(zero) })
+	zero := proc.ZeroPageEntry()
+	return proc.ReadPagemap(own, addr, all) == nil && !slices.ContainsFunc(all, func(e proc.PagemapEntry) bool { return e.Private(zero) })
 }
 
 // overlapping returns those of the sorted ranges that overlap [start, end).
@@ -112,11 +111,11 @@ func overlapping(all []image.Range, start, end uint64) []image.Range {
 }
 
 // readShown fills entries from addr on. All but the shown pages are missing.
-func readShown(file *os.File, shown []image.Range, addr uint64, entries []pagemap.PagemapEntry) error {
+func readShown(file *os.File, shown []image.Range, addr uint64, entries []proc.PagemapEntry) error {
 	clear(entries)
 	for _, m := range shown {
 		from, to := max(m.Start, addr), min(m.End, addr+uint64(len(entries))*image.PageSize)
-		if err := pagemap.ReadPagemap(file, from, entries[(from-addr)/image.PageSize:(to-addr)/image.PageSize]); err != nil {
+		if err := proc.ReadPagemap(file, from, entries[(from-addr)/image.PageSize:(to-addr)/image.PageSize]); err != nil {
 			return err
 		}
 	}
@@ -156,8 +155,8 @@ func (s *hiddenSpace) walk(file *os.File, unused []image.Range) error {
 }
 
 func (s *hiddenSpace) walkRange(file *os.File, start, end uint64) error {
-	zero := pagemap.ZeroPageEntry()
-	err := pagemap.EachPage(file, start, end, func(addr uint64, entries []pagemap.PagemapEntry) error {
+	zero := proc.ZeroPageEntry()
+	err := proc.EachPage(file, start, end, func(addr uint64, entries []proc.PagemapEntry) error {
 		for _, e := range entries {
 			switch last := len(s.pages) - 1; {
 			case !e.Private(zero):

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 )
 
 // hiddenShared hides a tree's shared memory from CRIU in a lazy dump. CRIU finds the pages of each piece with SEEK_DATA

@@ -10,8 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/pagemap"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 )
 
@@ -62,7 +61,7 @@ func newHiddenSpace(pid int) (*hiddenSpace, error) {
 	go func() {
 		defer close(s.scanned)
 		defer file.Close()
-		if pagemap.HasScan() {
+		if proc.HasScan() {
 			s.err = s.inspect(file, categories())
 		} else {
 			s.err = s.walk(file, s.unused(pid))

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
-	entries "drover/internal/linux/pagemap"
+	"drover/engine/image"
+	"drover/internal/linux/proc"
 )
 
 func TestPrivateMemoryOfAProcessIsFoundInItsMaps(t *testing.T) {
@@ -130,14 +130,14 @@ func TestAReadOfAPagemapShowsOnlyThePagesOfFiles(t *testing.T) {
 	buffer := mappedBytes(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	private := func(addr, pages uint64) (found []int) {
 		copy(buffer, strings.Repeat("\x80", len(buffer))) // CRIU reuses its buffer
-		c.buffer, c.offset, c.size = int64(addressOf(buffer)), addr/image.PageSize*entries.PagemapEntrySize, pages*entries.PagemapEntrySize
+		c.buffer, c.offset, c.size = int64(addressOf(buffer)), addr/image.PageSize*proc.PagemapEntrySize, pages*proc.PagemapEntrySize
 		if !u.entriesRead(c) {
 			t.Fatal("the read was left to the kernel")
 		}
-		got := make([]entries.PagemapEntry, pages)
-		copy(entries.PagemapBytes(got), buffer)
+		got := make([]proc.PagemapEntry, pages)
+		copy(proc.PagemapBytes(got), buffer)
 		for i, e := range got {
-			if e.Private(entries.ZeroPageEntry()) {
+			if e.Private(proc.ZeroPageEntry()) {
 				found = append(found, i)
 			}
 		}

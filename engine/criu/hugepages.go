@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // withoutHugePages makes CRIU rebuild the processes of a lazy restore without transparent huge pages.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 )

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/sysv"
 	"drover/testenv/release/kept"
 )

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/wait"
 )
 

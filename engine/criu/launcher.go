@@ -14,7 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdpass"
 	"drover/internal/linux/osfile"
 )
 
@@ -225,11 +224,11 @@ func sendLaunch(c *net.UnixConn, v any, files ...*os.File) error {
 	if err != nil {
 		return err
 	}
-	return fdpass.SendFiles(c, b, files...)
+	return osfile.SendFiles(c, b, files...)
 }
 
 func receiveLaunch(c *net.UnixConn, v any) (files []*os.File, err error) {
-	p, err := fdpass.ReceiveFDs(c, make([]byte, maxMessage), mostLaunchFiles)
+	p, err := osfile.ReceiveFDs(c, make([]byte, maxMessage), mostLaunchFiles)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
@@ -35,7 +35,7 @@ func needsStandIns(t engine.Tree, o engine.Options) bool {
 	if _, err := os.Stat(proc.Path(t.Pid, "net/tls_stat")); err == nil && losesLayered(o) && !o.ClosedTCP {
 		return true
 	}
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if strings.HasPrefix(d.Object(), "socket:") && strings.HasPrefix(proc.SocketProtocol(proc.Path(d.Pid, "fd/"+d.Name)), "MPTCP") {
 			return true
 		}

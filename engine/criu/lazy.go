@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/lazy"
+	"drover/engine/filler"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -21,7 +21,7 @@ import (
 // lazyPages returns nil if lazy dumps and restores work on this host, and otherwise the reason.
 func (s *swrk) lazyPages(ctx context.Context) error {
 	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), KeepOpen: new(true), Features: &rpc.CriuFeatures{LazyPages: new(true)}}, goOn)
-	if err := lazy.Available(); err != nil {
+	if err := filler.Available(); err != nil {
 		return err // more specific than CRIU's answer
 	}
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *swrk) lazyPages(ctx context.Context) error {
 
 // mayLazy fails early if this host lacks lazy pages. CRIU would notice only in the middle of the operation.
 func mayLazy(what string) error {
-	if err := lazy.Available(); err != nil {
+	if err := filler.Available(); err != nil {
 		return errs.New(errs.Refused, "%s: %w: %w", what, engine.ErrNotLazy, err).WithNext("retry without Lazy: Features.LazyPages reports whether an engine supports it")
 	}
 	return nil

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

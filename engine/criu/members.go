@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // hasSamePath reports whether an external resource of a dump is a mount that the tree shares with its host.

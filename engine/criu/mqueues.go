@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/mqueue"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -57,7 +57,7 @@ func findMessageQueues(t engine.Tree) (m *messageQueues, err error) {
 			return nil, errs.New(errs.Failed, "dump pid %d: %w", t.Pid, err)
 		}
 	}
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if m.open = mqueue.IsQueue(d); m.open {
 			break
 		}
@@ -96,7 +96,7 @@ func (m *messageQueues) inspectFrozen(external *[]string) (err error) {
 	if err != nil || len(paths) == 0 && !m.open {
 		return errs.WrapAs(errs.Failed, err, "dump pid %d: list its POSIX message queues", m.tree.Pid)
 	}
-	for d := range fdtable.NotConnections(proc.Tree(m.tree.Pid, m.tree.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(m.tree.Pid, m.tree.Cgroup)...) {
 		if !mqueue.IsQueue(d) {
 			continue
 		}
@@ -181,7 +181,7 @@ func (m *messageQueues) alone() error {
 	pids, err := proc.All()
 	tree, ns := proc.Tree(m.tree.Pid, m.tree.Cgroup), proc.Namespace(m.tree.Pid, "ipc")
 	pids = slices.DeleteFunc(pids, func(pid int) bool { return slices.Contains(tree, pid) || proc.Namespace(pid, "ipc") != ns })
-	for d := range fdtable.NotConnections(pids...) {
+	for d := range bpf.NotConnections(pids...) {
 		if mqueue.IsQueue(d) && m.own.Has(d.Path()) {
 			return errs.New(errs.Conflict, "process %d is not of the service, and has %s open: %w", d.Pid, d.Target(), engine.ErrMoment).
 				WithNext("try again when that process has ended")

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/nft"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
@@ -46,7 +46,7 @@ func lockConnections(root int, name string) error {
 		all, err = socktab.ListTCP(socktab.Connected &^ (1 << unix.BPF_TCP_TIME_WAIT))
 		return err
 	})
-	own := fdtable.SocketInodes(proc.Below(root))
+	own := bpf.SocketInodes(proc.Below(root))
 	err := listed()
 	if all = slices.DeleteFunc(all, func(s socktab.TCP) bool { return !own[uint64(s.Inode)] || s.Remote.Port() == 0 }); err == nil {
 		err = addConnectionLock(name, all)

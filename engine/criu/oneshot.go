@@ -9,13 +9,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 
-// disarm repairs the held tree's one-shot epoll entries; see carry.Disarm. The tree must have its connections.
+// disarm repairs the held tree's one-shot epoll entries; see conns.Disarm. The tree must have its connections.
 func (r *restore) disarm(ctx context.Context) (err error) {
 	if r.engine.injector == nil || !inject.Supported {
 		return nil

@@ -5,10 +5,9 @@ import (
 	"errors"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/injected"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 )
 
@@ -19,8 +18,8 @@ func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why erro
 		return why
 	}
 	var orphans []proc.Descriptor
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
-		if injected.IsMarked(d.Pid, d.FD, d.Target()) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+		if inject.IsMarked(d.Pid, d.FD, d.Target()) {
 			orphans = append(orphans, d)
 		}
 	}
@@ -34,7 +33,7 @@ func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why erro
 	defer injector.Close()
 	for _, d := range orphans {
 		err := withPidfd(d.Pid, func(pid, pidfd int) error { return injector.CloseStray(ctx, pid, pidfd, inject.Uffd{Number: d.FD}) })
-		if err != nil && injected.IsMarked(d.Pid, d.FD, d.Target()) {
+		if err != nil && inject.IsMarked(d.Pid, d.FD, d.Target()) {
 			return errs.New(errs.Failed, "dump pid %d: close a userfaultfd that drover has left in it: %w", t.Pid, err).WithNext("try again")
 		}
 	}

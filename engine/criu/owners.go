@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/taskstate"
 )
 
 const ownerIsThread = 0 // F_OWNER_TID

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )

@@ -3,8 +3,8 @@ package criu
 import (
 	"slices"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/taskstate"
+	"drover/engine/image"
+	"drover/engine/taskstate"
 )
 
 // steeredImage lists the sockets that a program steers. Only its presence counts: their state is in CRIU's images.

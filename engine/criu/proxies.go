@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sysv"

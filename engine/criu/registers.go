@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/calls"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
 	"drover/internal/linux/osfile"
 )
 

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/sysv"
-	"drover/internal/linux/taskstate"
 )
 
 // CRIU restores some kernel state wrongly, without an error. A dump adds to the images what is needed to do better, and

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 )
 

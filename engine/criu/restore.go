@@ -10,13 +10,12 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/engine/lazy"
-	"drover/engine/track/inject"
+	"drover/engine/calls"
+	"drover/engine/filler"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/resume"
 	"drover/internal/model/migration"
 )
 
@@ -100,10 +99,10 @@ type restore struct {
 	s         *swrk
 	cgroup    string
 	pid       int
-	relay     *lazy.Relay // nil unless the restore is lazy
-	memory    *segments   // set by ready
-	repairs   repairs     // set by ready
-	blank     *os.File    // see image.Blank; ready fills it
+	relay     *filler.Relay // nil unless the restore is lazy
+	memory    *segments     // set by ready
+	repairs   repairs       // set by ready
+	blank     *os.File      // see image.Blank; ready fills it
 	carried   *carriedFiles
 	rings     ringCopies
 	cloner    *inject.Injector // nil unless tasks are hidden from CRIU
@@ -113,7 +112,7 @@ type restore struct {
 	stops     bool            // the tree is left stopped
 	confiner  confiner
 	stacks    stacks
-	freeze    *resume.Freeze
+	freeze    *calls.Freeze
 	calls     func() calls.Resumption // set by planHandover
 	leaves    *departure
 	registers []threadRegisters // set by ready

@@ -10,10 +10,10 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/engine/lazy"
+	"drover/engine/conns"
+	"drover/engine/filler"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 )
 
@@ -54,15 +54,15 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (err error) {
 	if req.AtReady != nil {
 		osfile.GrowTable(r.blank, 2048) // for a userfaultfd of each process
-		defer carry.ServeForecasts(req.Inherit[carry.ForecastsKey], func(of carry.Topic, list *os.File) { r.buildAhead(ctx, of, list) })()
+		defer conns.ServeForecasts(req.Inherit[conns.ForecastsKey], func(of conns.Topic, list *os.File) { r.buildAhead(ctx, of, list) })()
 		req.Lazy, err = req.AtReady(ctx)
 	}
 	return err
 }
 
 // buildAhead builds what a forecast lists.
-func (r *restore) buildAhead(ctx context.Context, of carry.Topic, list *os.File) {
-	if of == carry.Connections {
+func (r *restore) buildAhead(ctx context.Context, of conns.Topic, list *os.File) {
+	if of == conns.Connections {
 		r.carried.buildAhead(ctx, list)
 	} else if err := r.rings.windAhead(ctx, list); err != nil && ctx.Err() == nil {
 		r.engine.log.Warn("an io_uring is not built ahead, so the pause is longer", "error", err)
@@ -112,7 +112,7 @@ func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 
 // connectFiller sets up the relay of a lazy restore. The filler then reads the pagemaps, so they must be final.
 func (r *restore) connectFiller(ctx context.Context) (err error) {
-	if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err == nil {
+	if r.relay, err = filler.NewRelay(r.s.images, r.killTree); err == nil {
 		r.s.beside = append(r.s.beside, r.relay)
 		err = errs.WrapAs(errs.Failed, r.linkFiller(ctx), "restore: connect its forks with the filler")
 	}

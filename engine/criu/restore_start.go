@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/conns"
+	"drover/engine/image"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/taskstate"
 )
 
 // The first part of a restore starts CRIU. It needs no images, so a move does it before the freeze.
@@ -77,7 +77,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 	delete(given, engine.Seat)
 	delete(given, engine.Init)
 	delete(given, engine.IPC)
-	delete(given, carry.ForecastsKey)
+	delete(given, conns.ForecastsKey)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 // The tracer stands for a CRIU that is releasing the tree, and waits for another task than the one that has died.

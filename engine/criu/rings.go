@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/iouring"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
-	"drover/internal/linux/iouring"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"os"
 
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/iouring"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
-	"drover/internal/linux/iouring"
 	"drover/internal/parallel"
 )
 

@@ -15,13 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/mqueue"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/taskstate"
 )
 
 // CRIU cannot rebuild the sandbox of a hardened service. So it works inside: in the tree's own for a dump, and in one
@@ -161,7 +161,7 @@ func outsideFiles(t engine.Tree) (map[string][]byte, error) {
 		return nil, err
 	}
 	all := map[string][]byte{}
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		path := d.Target()
 		if !strings.HasPrefix(path, "/") || strings.HasSuffix(path, " (deleted)") || mqueue.IsQueue(d) {
 			continue

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/sysv"
 )
 

@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
-	"drover/internal/linux/pgshm"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sysv"
 )
@@ -53,7 +52,7 @@ func (s *segments) create(ctx context.Context, criu int) error {
 // make creates the segment. PostgreSQL's gets the key under which a new server would look for it below that root.
 func (h *hostSegment) make(root string) (err error) {
 	if h.Guard != nil {
-		if h.device, h.inode, err = pgshm.IdentifyPostgres(root + string(h.Guard.Dir)); err != nil {
+		if h.device, h.inode, err = sysv.IdentifyPostgres(root + string(h.Guard.Dir)); err != nil {
 			return err
 		}
 		all, err := sysv.List()

@@ -9,8 +9,8 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/sysv"
 )
 

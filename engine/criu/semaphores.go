@@ -8,9 +8,9 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 	"golang.org/x/sys/unix"
 
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 )
 
 // giveSemaphores makes a CRIU that waits for its request create the tree's semaphores, and returns their keys. It was

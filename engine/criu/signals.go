@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/iouring"
 	"drover/internal/errs"
-	"drover/internal/linux/iouring"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"

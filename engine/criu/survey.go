@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
-	"drover/internal/linux/taskstate"
 )
 
 // survey holds the state of a tree's open files that CRIU does not save.
@@ -114,7 +114,7 @@ func (e *Engine) prepareSurvey(t engine.Tree) {
 	if kernelstate.ListsSemaphores() {
 		return
 	}
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if d.Object() == kernelstate.Eventfd {
 			if err := kernelstate.Load(); err != nil {
 				e.log.Warn("an eventfd with EFD_SEMAPHORE would become a counter: that flag needs Linux 6.5, or BPF", "pid", d.Pid, "error", err)

@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/fdpass"
 	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/thread"
@@ -255,7 +254,7 @@ func (s *swrk) read(ctx context.Context, b []byte) (int, error) {
 	stop := context.AfterFunc(ctx, func() { _ = s.conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for {
-		n, err := fdpass.ReadMessage(s.conn, b)
+		n, err := osfile.ReadMessage(s.conn, b)
 		if !errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
 			return n, err
 		}

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 // impostor starts a shell script in CRIU's place. Its conversation socket is descriptor 3.

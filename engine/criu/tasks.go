@@ -15,13 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/tasks"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
-	"drover/internal/linux/pagemap"
-	"drover/internal/linux/plain"
 	"drover/internal/linux/proc"
 )
 
@@ -35,7 +34,7 @@ type hiddenTasks struct {
 	relies bool   // something was chosen that holds only while the tree does not run
 	reason string // why CRIU dumps the tasks that are not hidden
 
-	choice   *plain.Choice // nil unless tasks are hidden
+	choice   *tasks.Choice // nil unless tasks are hidden
 	hidden   map[int]bool  // their ids on this host
 	injector *inject.Injector
 	stopped  func() error // waits until the injector has stopped them
@@ -57,13 +56,13 @@ func (d *dump) countTasks() int {
 	return bytes.Count(threads, []byte("\n"))
 }
 
-var fewPlainTasks = fmt.Sprintf("fewer than %d are plain", plain.Least)
+var fewPlainTasks = fmt.Sprintf("fewer than %d are plain", tasks.Least)
 
 // whyNoHiding returns "" if the dump can look for plain tasks in a tree that has this many tasks.
 func (d *dump) whyNoHiding(taskCount int) string {
 	at, failed := d.engine.unplain.Load(d.tree)
 	switch {
-	case taskCount <= plain.Least:
+	case taskCount <= tasks.Least:
 		return fewPlainTasks
 	case d.hidden == nil || d.engine.resumer == nil:
 		return "drover cannot answer CRIU's calls in this dump"
@@ -74,7 +73,7 @@ func (d *dump) whyNoHiding(taskCount int) string {
 	case failed && time.Since(at.(time.Time)) < retryHidingAfter:
 		return "a recent dump by drover has failed; see the keeper's log"
 	}
-	if err := plain.Available(); err != nil {
+	if err := tasks.Available(); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -100,7 +99,7 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 	if h.injector, _ = d.handover.Injector().(*inject.Injector); h.injector == nil {
 		return nil
 	}
-	tree := plain.Tree{Root: d.tree.Pid, External: external}
+	tree := tasks.Tree{Root: d.tree.Pid, External: external}
 	if d.files != nil && !req.Options.InSet { // the connections of a set are not locked yet
 		tree.Carry = func(pids []int, whole map[int]bool) map[int]image.Hidden {
 			if h.relies, err = true, d.lockTraffic(); err != nil {
@@ -110,8 +109,8 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 			return d.files.chosen().Hidden
 		}
 	}
-	choice, causes, unread := plain.Choose(tree)
-	if errors.Is(unread, plain.ErrVfork) { // CRIU would wait until the cgroup thaws by itself
+	choice, causes, unread := tasks.Choose(tree)
+	if errors.Is(unread, tasks.ErrVfork) { // CRIU would wait until the cgroup thaws by itself
 		return unread
 	}
 	if h.reason = causes.String(); unread != nil {
@@ -143,10 +142,10 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 	return err
 }
 
-// scanAnonymous implements plain.Scan.
+// scanAnonymous implements tasks.Scan.
 func scanAnonymous(file *os.File, anonymous []image.Range) (pages []image.Range, err error) {
 	s := &hiddenSpace{may: anonymous}
-	if pagemap.HasScan() {
+	if proc.HasScan() {
 		err = s.inspect(file, categories())
 	} else {
 		err = s.walk(file, nil)
@@ -255,7 +254,7 @@ const retryHidingAfter = 10 * time.Minute
 // withoutHiding returns the error of a dump that has failed. If hiding tasks may be the cause, that is an engine.ErrMoment, and
 // the next attempt hides none.
 func (d *dump) withoutHiding(ctx context.Context, err error) error {
-	if err == nil || !d.tasks.reliesOnFreeze() && !errors.Is(err, plain.ErrVfork) || d.callerFailed.Load() || ctx.Err() != nil || errors.Is(err, engine.ErrMoment) {
+	if err == nil || !d.tasks.reliesOnFreeze() && !errors.Is(err, tasks.ErrVfork) || d.callerFailed.Load() || ctx.Err() != nil || errors.Is(err, engine.ErrMoment) {
 		return err
 	}
 	d.engine.unplain.Store(d.tree, time.Now())

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"drover/internal/linux/plain"
+	"drover/engine/tasks"
 )
 
 // taskListings answers CRIU's listings of /proc/PID/task, from which it learns of threads and children.
@@ -24,8 +24,8 @@ type taskListings struct {
 const childrenDirectory = "drover-children"
 
 // newTaskListings prepares the listings of a choice. inside says that CRIU is in the tree's pid namespace.
-func newTaskListings(images string, choice *plain.Choice, inside bool) (l *taskListings, err error) {
-	seen := func(id plain.ID) int {
+func newTaskListings(images string, choice *tasks.Choice, inside bool) (l *taskListings, err error) {
+	seen := func(id tasks.ID) int {
 		if inside {
 			return id.Inner
 		}

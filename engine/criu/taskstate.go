@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/taskstate"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/taskstate"
 )
 
 // This file saves and restores what package taskstate reads.

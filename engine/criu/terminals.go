@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 )
 
@@ -32,7 +32,7 @@ func saveTerminals(root int, images string) error {
 	if _, err := os.Stat(filepath.Join(images, "tty-info.img")); err != nil {
 		return saveList(images, terminalsImage, all)
 	}
-	for d := range fdtable.NotConnections(proc.Below(root)...) {
+	for d := range bpf.NotConnections(proc.Below(root)...) {
 		if !strings.HasSuffix(d.Target(), "/ptmx") || !isMaster(d.Pid, d.FD) {
 			continue
 		}
@@ -67,7 +67,7 @@ func restoreTerminals(root int, images string) error {
 
 // hasTerminal reports whether a tree has the master of a pseudo-terminal open.
 func hasTerminal(root int) bool {
-	for d := range fdtable.NotConnections(proc.Below(root)...) {
+	for d := range bpf.NotConnections(proc.Below(root)...) {
 		if strings.HasSuffix(d.Target(), "/ptmx") {
 			return true
 		}

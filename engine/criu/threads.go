@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"drover/engine/calls"
+	"drover/engine/image"
+	"drover/engine/iouring"
 	"drover/internal/errs"
-	"drover/internal/linux/calls"
-	"drover/internal/linux/image"
-	"drover/internal/linux/iouring"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"

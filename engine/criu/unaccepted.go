@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
@@ -106,7 +106,7 @@ func (d *dump) awaitAccepted(ctx context.Context, busy listeners) {
 // socketHolders returns the processes that have each socket, by its inode.
 func socketHolders(pids []int) map[uint32][]int {
 	holders := map[uint32][]int{}
-	for d := range fdtable.NotConnections(pids...) {
+	for d := range bpf.NotConnections(pids...) {
 		if inode, is := proc.SocketInode(d.Object()); is {
 			holders[uint32(inode)] = append(holders[uint32(inode)], d.Pid)
 		}

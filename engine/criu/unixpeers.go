@@ -8,7 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 )
@@ -51,7 +51,7 @@ func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, er
 		return external, nil
 	}
 	own := map[uint64]bool{}
-	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
+	for d := range bpf.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
 		if inode, _ := proc.SocketInode(d.Object()); peerOutside[inode] {
 			own[inode] = true
 		}
@@ -69,7 +69,7 @@ func noLookups(t engine.Tree, clients map[uint32]string) error {
 	if len(clients) == 0 {
 		return nil
 	}
-	for inode := range fdtable.SocketInodes(proc.Tree(t.Pid, t.Cgroup)) {
+	for inode := range bpf.SocketInodes(proc.Tree(t.Pid, t.Cgroup)) {
 		if server, asks := clients[uint32(inode)]; asks {
 			return errs.New(errs.Failed, "dump pid %d: it is looking up a name at %s: %w", t.Pid, server, engine.ErrMoment).WithNext("try again")
 		}

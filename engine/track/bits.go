@@ -11,8 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
+	"drover/engine/image"
 )
 
 // NewSoftDirty returns an Exact tracker that finds written pages by the kernel's soft-dirty bits. It needs
@@ -28,7 +27,7 @@ type bitsMethod struct{}
 
 func (bitsMethod) name() string { return "softdirty" }
 
-func (bitsMethod) temporary(err error) bool { return errors.Is(err, mmwatch.ErrBusy) }
+func (bitsMethod) temporary(err error) bool { return errors.Is(err, ErrBusy) }
 
 func (bitsMethod) checkUnwatched(int) error { return nil }
 
@@ -39,7 +38,7 @@ func (bitsMethod) attach(_ context.Context, pid int, inTree func(pid int) bool, 
 	if w.pidfd, err = unix.PidfdOpen(pid, 0); err != nil {
 		return nil, fmt.Errorf("open pid %d: %w", pid, err)
 	}
-	if w.events, err = mmwatch.OpenMMWatch(pid); err == nil {
+	if w.events, err = OpenMMWatch(pid); err == nil {
 		w.process, err = openProcess(pid) // after an execve in between, events.Check fails
 	}
 	if err == nil && !inTree(pid) {
@@ -56,7 +55,7 @@ func (bitsMethod) attach(_ context.Context, pid int, inTree func(pid int) bool, 
 type bitsWatch struct {
 	watchState
 	pidfd  int
-	events *mmwatch.MMWatch
+	events *MMWatch
 	frames *frames
 }
 
@@ -145,7 +144,7 @@ func proven(clean []span, events func() ([]image.Range, bool)) []span {
 
 // otherMemory replaces the errors that say that a process has called execve.
 func otherMemory(err error) error {
-	if errors.Is(err, mmwatch.ErrOther) || errors.Is(err, io.EOF) {
+	if errors.Is(err, ErrOther) || errors.Is(err, io.EOF) {
 		return errOtherMemory
 	}
 	return err

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/pagemap"
+	"drover/engine/image"
+	"drover/internal/linux/proc"
 )
 
 // tablePages is the number of pages in a page table, and in a huge page.
@@ -26,9 +26,9 @@ type frames struct {
 
 // table has the pages of one page table.
 type table struct {
-	places [tablePages]pagemap.PagemapEntry // 0 for a page that was missing
-	sums   [tablePages]uint32               // of what was emitted, only for statistics; 0 if nothing was
-	round  int                              // the last one that found a page here
+	places [tablePages]proc.PagemapEntry // 0 for a page that was missing
+	sums   [tablePages]uint32            // of what was emitted, only for statistics; 0 if nothing was
+	round  int                           // the last one that found a page here
 }
 
 func newFrames() *frames { return &frames{tables: map[uint64]*table{}, seed: maphash.MakeSeed()} }
@@ -43,7 +43,7 @@ type survey struct {
 // inspect surveys the anonymous mappings, and remembers nothing.
 func (f *frames) inspect(file *os.File, maps []mapping) (s survey, err error) {
 	var none table
-	err = eachTable(file, maps, mapping.anonymous, func(addr uint64, entries []pagemap.PagemapEntry) error {
+	err = eachTable(file, maps, mapping.anonymous, func(addr uint64, entries []proc.PagemapEntry) error {
 		t := f.tables[addr/tableBytes]
 		if t == nil {
 			t = &none
@@ -57,10 +57,10 @@ func (f *frames) inspect(file *os.File, maps []mapping) (s survey, err error) {
 // advance surveys all private mappings, and remembers their frames for the next call.
 func (f *frames) advance(ctx context.Context, file *os.File, maps []mapping) (s survey, err error) {
 	f.round++
-	zero := pagemap.ZeroPageEntry()
-	var before [tablePages]pagemap.PagemapEntry // of the current table, which several mappings may share
+	zero := proc.ZeroPageEntry()
+	var before [tablePages]proc.PagemapEntry // of the current table, which several mappings may share
 	private := func(m mapping) bool { return m.private() && !m.kernelOwned() }
-	err = eachTable(file, maps, private, func(addr uint64, entries []pagemap.PagemapEntry) error {
+	err = eachTable(file, maps, private, func(addr uint64, entries []proc.PagemapEntry) error {
 		t, first := f.tables[addr/tableBytes], addr%tableBytes/image.PageSize
 		if t == nil {
 			t = &table{}
@@ -68,10 +68,10 @@ func (f *frames) advance(ctx context.Context, file *os.File, maps []mapping) (s 
 		}
 		known := t.round != 0
 		if t.round != f.round {
-			before, t.places, t.round = t.places, [tablePages]pagemap.PagemapEntry{}, f.round
+			before, t.places, t.round = t.places, [tablePages]proc.PagemapEntry{}, f.round
 		}
 		s.add(addr, entries, before[first:])
-		if known && mayBeHuge(entries) && !slices.ContainsFunc(entries, func(e pagemap.PagemapEntry) bool { return !e.SoftDirty() }) {
+		if known && mayBeHuge(entries) && !slices.ContainsFunc(entries, func(e proc.PagemapEntry) bool { return !e.SoftDirty() }) {
 			s.huge = append(s.huge, addr)
 		}
 		for i, e := range entries {
@@ -91,17 +91,17 @@ func (f *frames) advance(ctx context.Context, file *os.File, maps []mapping) (s 
 
 // eachTable calls use with the entries of the chosen mappings, one page table at a time. It leaves out tables without a
 // page, and mappings without any access: those mostly reserve address space, and may be huge.
-func eachTable(file *os.File, maps []mapping, chosen func(mapping) bool, use func(addr uint64, entries []pagemap.PagemapEntry) error) error {
+func eachTable(file *os.File, maps []mapping, chosen func(mapping) bool, use func(addr uint64, entries []proc.PagemapEntry) error) error {
 	end := uint64(0) // lines can overlap while the process changes its mappings
 	for _, m := range maps {
 		if m.start = max(m.start, end); !chosen(m) || strings.HasPrefix(m.perm, "---") || m.start >= m.end {
 			continue
 		}
 		end = m.end
-		err := pagemap.EachPage(file, m.start, m.end, func(addr uint64, entries []pagemap.PagemapEntry) error {
+		err := proc.EachPage(file, m.start, m.end, func(addr uint64, entries []proc.PagemapEntry) error {
 			for len(entries) > 0 {
 				n := min(uint64(len(entries)), tablePages-addr/image.PageSize%tablePages)
-				if slices.ContainsFunc(entries[:n], pagemap.PagemapEntry.Exists) {
+				if slices.ContainsFunc(entries[:n], proc.PagemapEntry.Exists) {
 					if err := use(addr, entries[:n]); err != nil {
 						return err
 					}
@@ -118,10 +118,10 @@ func eachTable(file *os.File, maps []mapping, chosen func(mapping) bool, use fun
 }
 
 // add surveys entries of one page table, whose pages were in the places that before begins with.
-func (s *survey) add(addr uint64, entries, before []pagemap.PagemapEntry) {
-	zero := pagemap.ZeroPageEntry()
+func (s *survey) add(addr uint64, entries, before []proc.PagemapEntry) {
+	zero := proc.ZeroPageEntry()
 	// khugepaged makes a huge page without a fault, and may get back frames that the process has given up.
-	remade := mayBeHuge(entries) && !slices.EqualFunc(entries, before, func(e, was pagemap.PagemapEntry) bool { return e.Place() == was })
+	remade := mayBeHuge(entries) && !slices.EqualFunc(entries, before, func(e, was proc.PagemapEntry) bool { return e.Place() == was })
 	for i := 0; i < len(entries); {
 		at := addr + uint64(i)*image.PageSize
 		if n := leadingClean(entries[i:], before[i:]); n > 0 {
@@ -139,7 +139,7 @@ func (s *survey) add(addr uint64, entries, before []pagemap.PagemapEntry) {
 }
 
 // leadingClean counts the entries before the first that is not clean in its place. The freeze runs this for each page.
-func leadingClean(entries, places []pagemap.PagemapEntry) int {
+func leadingClean(entries, places []proc.PagemapEntry) int {
 	places = places[:len(entries)]
 	for i, e := range entries {
 		if !e.CleanAt(places[i]) {
@@ -157,12 +157,12 @@ func addPages(all []span, addr uint64, n int) []span {
 }
 
 // mayBeHuge reports whether entries are those of a huge page, or of one that was split.
-func mayBeHuge(entries []pagemap.PagemapEntry) bool {
+func mayBeHuge(entries []proc.PagemapEntry) bool {
 	if len(entries) != tablePages || entries[0].Frame() == 0 || entries[0].Frame()%tablePages != 0 || entries[0].File() {
 		return false
 	}
 	for i, e := range entries {
-		if e.Place() != entries[0].Place()+pagemap.PagemapEntry(i) {
+		if e.Place() != entries[0].Place()+proc.PagemapEntry(i) {
 			return false
 		}
 	}

@@ -3,7 +3,7 @@ package track
 import (
 	"slices"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Changes records which pages of a frozen tree are unchanged since a tracker last emitted them. A nil *Changes treats

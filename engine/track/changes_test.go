@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 func TestARangeIsSplitWhereItIsKnown(t *testing.T) {

@@ -46,7 +46,7 @@
 // Each round reads the bits and frame numbers from pagemap, clears the bits, and then reads the pages.
 //
 // A clear bit is no proof. A page is unchanged only if it is also in the same frame, and no BPF program has noted it
-// either. [drover/internal/linux/mmwatch] lists the changes that a bit misses.
+// either. [drover/engine/track] lists the changes that a bit misses.
 //
 // The freeze treats the same memory as changed as with wp, and hashes the same processes because of pinned pages. A
 // worker tests the programs at its start. If the kernel refuses them, as under lockdown=confidentiality, the host uses
@@ -66,7 +66,7 @@
 //     skips mappings without any access, whose pages the freeze reads.
 //   - The tracker needs 6 KiB for each page table, which is 0.3 % of dense memory.
 //   - While the programs are attached, each page fault of the host runs one or two of them. That is while any tree is
-//     tracked, and before Linux 6.9 ([drover/internal/linux/mmwatch]) as long as the worker runs.
+//     tracked, and before Linux 6.9 ([drover/engine/track]) as long as the worker runs.
 //   - Pages that a program's own userfaultfd puts in place, or unprotects, can be missed. CRIU refuses such a program.
 //
 // # CRIU's pre-dump

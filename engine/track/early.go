@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // HandOver emits the changed pages of a frozen tree, so that they can be sent while the engine is still dumping.

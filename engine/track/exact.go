@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // hashOnly is a method that can watch no process.

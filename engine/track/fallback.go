@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // NewFalling returns a Tracker that tries the named trackers in order. When a tracker fails, it is closed and the next

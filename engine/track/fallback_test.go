@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // brittle is a tracker whose rounds emit one page and then return a configured error.

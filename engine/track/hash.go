@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // self returns the test process, which tracks its own memory.

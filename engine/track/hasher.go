@@ -7,9 +7,8 @@ import (
 	"os"
 	"slices"
 
+	"drover/engine/image"
 	"drover/internal/crypto/blocksum"
-	"drover/internal/linux/image"
-	"drover/internal/linux/mapped"
 )
 
 // hasher finds changed pages by comparing hashes between passes. Seed and key are random for each migration, so a
@@ -20,13 +19,13 @@ type hasher struct {
 	buf  []byte
 	seen map[image.Space]*digests // as last emitted
 	// views holds this process's mappings of the tree's shared memory.
-	views map[image.Space]*mapped.MappedFile
+	views map[image.Space]*image.MappedFile
 }
 
 func newHasher() *hasher {
 	return &hasher{
 		seed: maphash.MakeSeed(), sums: blocksum.New(blocksum.Best(), blocksum.NewKey()),
-		buf: make([]byte, maxRun*image.PageSize), seen: map[image.Space]*digests{}, views: map[image.Space]*mapped.MappedFile{},
+		buf: make([]byte, maxRun*image.PageSize), seen: map[image.Space]*digests{}, views: map[image.Space]*image.MappedFile{},
 	}
 }
 
@@ -209,13 +208,13 @@ func (p *pass) same(addr uint64, sums []sum) bool {
 
 // view maps a piece of shared memory far enough to cover the sorted blocks. It returns nil on failure, and the caller
 // then reads the file instead.
-func (p *pass) view(f *os.File, blocks []image.Range) *mapped.MappedFile {
+func (p *pass) view(f *os.File, blocks []image.Range) *image.MappedFile {
 	if len(blocks) == 0 {
 		return nil
 	}
 	v := p.views[p.space]
 	if v == nil {
-		v = &mapped.MappedFile{}
+		v = &image.MappedFile{}
 		p.views[p.space] = v
 	}
 	if v.Cover(f, int64(blocks[len(blocks)-1].End)) != nil {

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/pagemap"
+	"drover/engine/image"
+	"drover/internal/linux/proc"
 )
 
 // include/uapi/linux/fs.h: PAGEMAP_SCAN (Linux 6.7) and its categories of pages.
@@ -99,7 +99,7 @@ func (p *process) populated(m mapping, f func(start, end uint64) error) error {
 
 // walk implements populated for kernels without PAGEMAP_SCAN.
 func (p *process) walk(m mapping, f func(start, end uint64) error) error {
-	err := pagemap.EachPage(p.pagemap, m.start, m.end, func(addr uint64, entries []pagemap.PagemapEntry) error {
+	err := proc.EachPage(p.pagemap, m.start, m.end, func(addr uint64, entries []proc.PagemapEntry) error {
 		var found []span
 		for i, e := range entries {
 			if e.Exists() && (!m.private() || !e.File()) {
@@ -121,8 +121,8 @@ func (p *process) walk(m mapping, f func(start, end uint64) error) error {
 
 // has reports whether the process has a page at addr.
 func (p *process) has(addr uint64) bool {
-	var e [1]pagemap.PagemapEntry
-	return pagemap.ReadPagemap(p.pagemap, addr, e[:]) == nil && e[0].Exists()
+	var e [1]proc.PagemapEntry
+	return proc.ReadPagemap(p.pagemap, addr, e[:]) == nil && e[0].Exists()
 }
 
 // HasGuards reports whether a process has guard pages installed with MADV_GUARD_INSTALL. It returns false if the kernel

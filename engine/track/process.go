@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/proc"
 )

@@ -3,7 +3,7 @@ package track
 import (
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Limits of one batch. Batching lets many small ranges share a system call.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // stretch is a group of neighbouring private mappings plus the gaps around them, up to the next mapping that must not

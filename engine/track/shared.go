@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 )
 

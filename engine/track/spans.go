@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // span is a page-aligned address range.

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Tracker finds the changed pages of a running tree, round by round. It holds the tree up only briefly (see

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/track/inject"
-	"drover/internal/linux/image"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/internal/linux/oldkernel"
 )
 

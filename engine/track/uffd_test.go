@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // The probe runs inside the worker, where Go's runtime maps memory at any time.

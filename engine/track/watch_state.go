@@ -11,9 +11,9 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
-	"drover/internal/linux/image"
-	"drover/internal/linux/iouring"
+	"drover/engine/image"
+	"drover/engine/iouring"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 )
 
@@ -104,7 +104,7 @@ func checkUnpinned(pid int) error {
 		return errPinned
 	}
 	fuse := sync.OnceValue(func() []int { return fuseMounts(pid) })
-	for d := range fdtable.NotConnections(pid) {
+	for d := range bpf.NotConnections(pid) {
 		to := d.Target()
 		if to == iouring.Name && iouring.MayPin(pid) { // VmPin can omit the buffers of a process with CAP_IPC_LOCK
 			return errPinned

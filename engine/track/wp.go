@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"drover/engine"
-	"drover/engine/track/inject"
+	"drover/engine/inject"
 	"drover/internal/errs"
 )
 

@@ -110,7 +110,7 @@ func TestNoTestHidesASleep(t *testing.T) {
 			return ""
 		}
 		if text := types.ExprString(s.X); strings.HasPrefix(text, "<-time.After(") || strings.HasPrefix(text, "wait.For(") && !f.hasBubbles() {
-			return "sleeps: wait for a condition with internal/testwait, or call time.Sleep and give the reason"
+			return "sleeps: wait for a condition with testenv/testwait, or call time.Sleep and give the reason"
 		}
 		return ""
 	})
@@ -143,11 +143,11 @@ func TestAllChanceInTestsHasASeed(t *testing.T) {
 		case "":
 		case f.imported("math/rand", "rand"), f.imported("math/rand/v2", "rand"), f.imported("crypto/rand", "rand"):
 			if !strings.HasPrefix(function, "New") {
-				return "draws without a seed: use internal/testseed"
+				return "draws without a seed: use testenv/testseed"
 			}
 		case f.imported("pgregory.net/rapid", "rapid"):
 			if function == "Check" || function == "MakeCheck" {
-				return "draws without a seed: use internal/testseed/property"
+				return "draws without a seed: use testenv/testseed/property"
 			}
 		}
 		return ""

@@ -28,11 +28,11 @@ var readsMessages = map[string]string{
 	"cmd/drover-kube/internal/controller/volumes.go": "Kubernetes, which quotes the manifest's policy",
 	"internal/model/workload/end_advice.go":          "docker and podman",
 	"transfer/link/client.go":                        "the SSH library",
-	"worker/internal/container/compose/compose.go":   "compose",
-	"worker/internal/container/docker/links.go":      "docker",
-	"worker/internal/container/docker/networks.go":   "docker",
-	"worker/internal/container/docker/start.go":      "docker",
-	"worker/internal/snapshot/objects/access.go":     "the YAML library",
+	"worker/driver/container/docker/composefile.go":  "compose",
+	"worker/driver/container/docker/links.go":        "docker",
+	"worker/driver/container/docker/networks.go":     "docker",
+	"worker/driver/container/docker/start.go":        "docker",
+	"worker/repository/objects_access.go":            "the YAML library",
 
 	// This reads source code.
 	"internal/rpc/call/generate/main.go": "a directive in a comment",
@@ -41,8 +41,8 @@ var readsMessages = map[string]string{
 	"cmd/drover/internal/render/points.go":         "names a service only once",
 	"coordinator/operation/recover.go":             "adds a flag to a command in an advice",
 	"cmd/drover-kube/internal/pods/replacement.go": "names containers for services",
-	"coordinator/internal/status/reasons.go":       "splits a text from its advice at the arrow",
-	"coordinator/overview/set_rows.go":             "names a service only once",
+	"coordinator/status/reasons.go":                "splits a text from its advice at the arrow",
+	"coordinator/health/decide_set_rows.go":        "names a service only once",
 	"views/web/words.go":                           "sets a command in another font",
 }
 

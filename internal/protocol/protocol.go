@@ -9,10 +9,7 @@
 // use of Previous that it finds.
 package protocol
 
-import (
-	"drover/internal/errs"
-	"drover/internal/releases"
-)
+import "drover/internal/errs"
 
 const (
 	// Current is this release's protocol. A release raises it by one if it adds anything to a request or to the record.
@@ -24,9 +21,9 @@ const (
 // TooOld returns the error for a peer that cannot take part. speaks is its protocol, which is 0 for the first release.
 func TooOld(peer string, speaks int) *errs.Error {
 	release := "an older release of drover"
-	if number, ok := releases.ReleaseSpeaking(max(speaks, 1)); ok {
+	if number, ok := ReleaseSpeaking(max(speaks, 1)); ok {
 		release = "drover " + number
 	}
 	return errs.New(errs.Unavailable, "%s runs %s, which is too old", peer, release).
-		WithNext("install drover %s there; its services run on meanwhile", releases.CurrentRelease)
+		WithNext("install drover %s there; its services run on meanwhile", CurrentRelease)
 }

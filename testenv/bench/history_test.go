@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testseed"
 	"drover/testenv/bench/report"
 	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/testseed"
 )
 
 var historyValue = flag.Int("history-value", 1000, "older points: bytes in each value of the redis")

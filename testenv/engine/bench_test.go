@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // BenchmarkHolds measures what a migration pays in the engine alone: a tree of three processes is dumped through the page

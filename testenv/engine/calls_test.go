@@ -18,15 +18,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/calls"
 	"drover/engine/criu"
-	"drover/internal/linux/calls"
+	"drover/engine/image"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/resume"
 	"drover/internal/model/migration"
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 // The waiter's timeouts are 4 s long. A freeze begins when most of that has passed, so one that starts over ends
@@ -77,7 +76,7 @@ var ways = map[string]func(*waiting){
 		w.finish(h)
 	},
 	"pulses of the freezer": func(w *waiting) {
-		freeze := resume.NewResumer(startInjector, w.log).Watching()
+		freeze := calls.NewResumer(startInjector, w.log).Watching()
 		defer freeze.Close()
 		for signal := w.signal; !w.timedOut(); signal = func() {} {
 			freeze.Begin()

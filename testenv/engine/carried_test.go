@@ -20,7 +20,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/model/migration"
 	"drover/testenv/internal/clients"
 )

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // churned is how many programs TestTrackersUnderDrawnChurn draws; churnEnv carries it to the host.

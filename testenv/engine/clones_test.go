@@ -15,10 +15,10 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/track/inject"
-	"drover/internal/linux/cloning"
+	"drover/engine/image"
+	"drover/engine/inject"
+	"drover/engine/tasks"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/testenv/internal/clients"
 )
@@ -146,7 +146,7 @@ func restoreFilling(t *testing.T, e *criu.Engine, tree engine.Tree, images *os.F
 func clonesIn(pids []int) (tids []int) {
 	for _, pid := range pids {
 		all, _ := proc.Threads(pid)
-		tids = append(tids, slices.DeleteFunc(all, func(tid int) bool { return !proc.InCall(pid, tid, cloning.Park) })...)
+		tids = append(tids, slices.DeleteFunc(all, func(tid int) bool { return !proc.InCall(pid, tid, tasks.Park) })...)
 	}
 	return tids
 }
@@ -237,7 +237,7 @@ func TestNoDeathReleasesClonesOrATreeWithoutThem(t *testing.T) {
 
 		t.Log("nobody hands a tree over that lacks its clones")
 		memory = f.end()
-		families, err := image.ReadClones(f.images.Name(), nil, cloning.MayPark)
+		families, err := image.ReadClones(f.images.Name(), nil, tasks.MayPark)
 		must(t, err)
 		families[0].Forks = nil
 		_, err = image.HideClones(f.images.Name(), families[:1])

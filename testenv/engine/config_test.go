@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/engine/enginetest"
+	"drover/testenv/enginetest"
 )
 
 // An administrator may have set defaults for criu on the command line. None of them is meant for drover's trees.

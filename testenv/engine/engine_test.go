@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/enginetest"
-	"drover/internal/testseed"
 	"drover/testenv/built"
+	"drover/testenv/enginetest"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/testseed"
 )
 
 // insideEnv tells the test binary that it is on a test host.

@@ -18,8 +18,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/lazy"
-	"drover/internal/linux/image"
+	"drover/engine/filler"
+	"drover/engine/image"
 	"drover/internal/model/migration"
 )
 
@@ -200,11 +200,11 @@ func TestATreeRunsWhileItsMemoryIsFilledIn(t *testing.T) {
 			b.lay(b.takeAway())
 			memory := openMemory(t, b.images.Name())
 			defer memory.Close()
-			f, err := lazy.Listen(b.images.Name(), lazy.Config{Memory: lazy.Known(memory), Kill: b.kill})
+			f, err := filler.Listen(b.images.Name(), filler.Config{Memory: filler.Known(memory), Kill: b.kill})
 			must(t, err)
 			defer f.Close()
 			type end struct {
-				stats lazy.Stats
+				stats filler.Stats
 				err   error
 			}
 			filled := make(chan end, 1)
@@ -285,27 +285,27 @@ func (b *broodTree) lay(memory copied) {
 	pages, err := os.Create(filepath.Join(b.images.Name(), "memory"))
 	must(b.T, err)
 	defer pages.Close()
-	index, at := lazy.Index{}, uint64(0)
+	index, at := filler.Index{}, uint64(0)
 	for pid, runs := range memory {
 		for _, r := range runs {
 			if r.Data == nil {
-				index.Add(pid, lazy.Extent{Addr: r.Addr, Pages: r.Zero, Offset: lazy.Zeros})
+				index.Add(pid, filler.Extent{Addr: r.Addr, Pages: r.Zero, Offset: filler.Zeros})
 				continue
 			}
 			_, err := pages.Write(r.Data)
 			must(b.T, err)
-			index.Add(pid, lazy.Extent{Addr: r.Addr, Pages: uint64(len(r.Data)) / image.PageSize, Offset: at})
+			index.Add(pid, filler.Extent{Addr: r.Addr, Pages: uint64(len(r.Data)) / image.PageSize, Offset: at})
 			at += uint64(len(r.Data))
 		}
 	}
 	f, err := os.Create(filepath.Join(b.images.Name(), "index"))
 	must(b.T, err)
-	must(b.T, lazy.WriteIndex(f, index))
+	must(b.T, filler.WriteIndex(f, index))
 	must(b.T, f.Close())
 }
 
 // openMemory opens what lay has laid down, from which pages go as they are filled in.
-func openMemory(t *testing.T, dir string) *lazy.FileMemory {
+func openMemory(t *testing.T, dir string) *filler.FileMemory {
 	t.Helper()
 	pages, err := os.OpenFile(filepath.Join(dir, "memory"), os.O_RDWR, 0)
 	must(t, err)
@@ -313,7 +313,7 @@ func openMemory(t *testing.T, dir string) *lazy.FileMemory {
 	index, err := os.Open(filepath.Join(dir, "index"))
 	must(t, err)
 	defer index.Close()
-	memory, err := lazy.OpenMemory(lazy.Files{Pages: pages, Index: index})
+	memory, err := filler.OpenMemory(filler.Files{Pages: pages, Index: index})
 	must(t, err)
 	return memory
 }
@@ -339,7 +339,7 @@ func (b *broodTree) fillApart(memory copied) (kill func()) {
 
 func fillApart(t *testing.T) {
 	dir := os.Getenv(fillEnv)
-	f, err := lazy.Listen(dir, lazy.Config{Memory: lazy.Known(openMemory(t, dir)), Kill: func() error { return nil }})
+	f, err := filler.Listen(dir, filler.Config{Memory: filler.Known(openMemory(t, dir)), Kill: func() error { return nil }})
 	must(t, err)
 	fmt.Print("listens")
 	_, err = f.Fill(context.Background(), slowly(nil))

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"drover/engine"
+	"drover/engine/calls"
 	"drover/engine/criu"
-	"drover/engine/lazy"
-	"drover/engine/track/inject"
-	"drover/internal/linux/calls"
+	"drover/engine/filler"
+	"drover/engine/inject"
 )
 
 // Only a CRIU with a stand-in has a filter itself, and only one without can read the tree's.
@@ -42,7 +42,7 @@ func TestCRIUGetsItsStandInWhenItHasReadATreesFilter(t *testing.T) {
 			if got := numberInStatus(t, tracer, "Seccomp_filters"); got != want && criu.SparesFiltered() {
 				t.Errorf("CRIU has %d filters, not %d", got, want)
 			}
-			if left, err := lazy.Wanted(dir, uint64(v.tree.Pid)); len(left) == 0 {
+			if left, err := filler.Wanted(dir, uint64(v.tree.Pid)); len(left) == 0 {
 				t.Errorf("no memory was left out: %v", err)
 			}
 			b, err := os.ReadFile(filepath.Join(dir, "seccomp.img"))

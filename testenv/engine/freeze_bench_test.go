@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // BenchmarkFinalLook measures what is asked of the wp tracker in a freeze, when a hundredth of a program's memory was written since the

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
 )
 
 // A tree that forks all the time would fill the target's store with pages that nobody needs.

@@ -17,8 +17,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/enginetest"
-	"drover/internal/testwait"
+	"drover/testenv/enginetest"
+	"drover/testenv/testwait"
 )
 
 const cgroups = "/sys/fs/cgroup"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"drover/engine/criu"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
 )

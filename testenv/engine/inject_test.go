@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/engine/track"
-	"drover/engine/track/inject"
-	"drover/internal/linux/image"
 )
 
 func ignore(image.Space, uint64, []byte) error { return nil }

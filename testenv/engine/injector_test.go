@@ -20,10 +20,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/inject"
 	"drover/engine/track"
-	"drover/engine/track/inject"
 	"drover/internal/linux/proc"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // injectsEnv makes this binary the process that injects ("serves"), or one that asks for injections into the processes that it names.

@@ -17,7 +17,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // kills is how often TestADumpIsKilledAtAnyInstant kills each of those it can; killsEnv carries it to the host.

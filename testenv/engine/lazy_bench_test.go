@@ -14,8 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/lazy"
-	"drover/internal/linux/image"
+	"drover/engine/filler"
+	"drover/engine/image"
 )
 
 // BenchmarkLazyHolds measures what memory costs in a blackout: a process is dumped and restored on one host, once with its memory
@@ -59,7 +59,7 @@ func TestMuchMemoryIsDumpedLazily(t *testing.T) {
 			slices.ContainsFunc(shown, func(m [][]byte) bool { return len(m[1]) > 4 }) {
 			t.Errorf("CRIU was shown %q", shown)
 		}
-		entries, err := lazy.Wanted(dir.Name(), uint64(h.tree.Pid))
+		entries, err := filler.Wanted(dir.Name(), uint64(h.tree.Pid))
 		must(t, err)
 		var left uint64
 		for _, e := range entries {
@@ -152,7 +152,7 @@ func (h *hoardTree) measure(b *testing.B, beside bool, laps map[string][]time.Du
 	lap("dump", begin)
 	lap("frozen", frozen)
 	must(b, image.MapReservations(dir)) // CRIU alone cannot restore a reservation that exceeds the host's memory
-	var f *lazy.Filler
+	var f *filler.Filler
 	if beside {
 		f = startFiller(b, h.e, h.tree, dir, copyMemory(b, h.tree, dir))
 		defer f.Close()

@@ -19,9 +19,9 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/lazy"
+	"drover/engine/filler"
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 )
 
@@ -33,7 +33,7 @@ func (c *clanTree) dump(final migration.FinalState) (engine.Hold, copied) {
 	return h, copyMemory(c.T, c.tree, c.images.Name())
 }
 
-func (c *clanTree) restore(final migration.FinalState, memory lazy.Memory) (engine.Hold, *lazy.Filler) {
+func (c *clanTree) restore(final migration.FinalState, memory filler.Memory) (engine.Hold, *filler.Filler) {
 	c.Helper()
 	f := startFiller(c, c.e, c.tree, c.images.Name(), memory)
 	h, err := c.e.Restore(c.ctx(), engine.RestoreRequest{Images: c.images, FinalState: final, Cgroup: c.tree.Cgroup, Lazy: true})
@@ -43,16 +43,16 @@ func (c *clanTree) restore(final migration.FinalState, memory lazy.Memory) (engi
 }
 
 // startFiller begins to fill in the memory of a tree that is to be restored, at once; it ends with the test, or when it is closed.
-func startFiller(t testing.TB, e *criu.Engine, tree engine.Tree, images string, memory lazy.Memory) *lazy.Filler {
+func startFiller(t testing.TB, e *criu.Engine, tree engine.Tree, images string, memory filler.Memory) *filler.Filler {
 	t.Helper()
-	f, err := lazy.Listen(images, lazy.Config{Memory: lazy.Known(memory), Eager: true, Kill: func() error { return e.Kill(context.Background(), tree) }})
+	f, err := filler.Listen(images, filler.Config{Memory: filler.Known(memory), Eager: true, Kill: func() error { return e.Kill(context.Background(), tree) }})
 	must(t, err)
 	t.Cleanup(f.Close)
 	return f
 }
 
 // copied is a tree's memory by process, as the source sends it: pages of zeros are not sent, and runs are short.
-type copied map[uint64][]lazy.Run
+type copied map[uint64][]filler.Run
 
 func copyMemory(t testing.TB, tree engine.Tree, images string) copied {
 	t.Helper()
@@ -66,7 +66,7 @@ func copyMemory(t testing.TB, tree engine.Tree, images string) copied {
 		if s.Kind != image.Process {
 			continue
 		}
-		wanted, err := lazy.Wanted(images, s.ID)
+		wanted, err := filler.Wanted(images, s.ID)
 		must(t, err)
 		for _, e := range wanted {
 			for at := e.Addr; at < e.End(); at += 256 * image.PageSize {
@@ -86,7 +86,7 @@ func (m copied) add(pid, at uint64, data []byte) {
 		for n < len(data) && (string(data[n:][:image.PageSize]) == string(zeros)) == empty {
 			n += image.PageSize
 		}
-		r := lazy.Run{Addr: at, Data: data[:n]}
+		r := filler.Run{Addr: at, Data: data[:n]}
 		if empty {
 			r.Data, r.Zero = nil, uint64(n/image.PageSize)
 		}
@@ -95,10 +95,10 @@ func (m copied) add(pid, at uint64, data []byte) {
 	}
 }
 
-func (m copied) Runs(pid, from, to uint64) iter.Seq[lazy.Run] {
-	return func(yield func(lazy.Run) bool) {
+func (m copied) Runs(pid, from, to uint64) iter.Seq[filler.Run] {
+	return func(yield func(filler.Run) bool) {
 		runs := m[pid]
-		first, _ := slices.BinarySearchFunc(runs, from, func(r lazy.Run, at uint64) int {
+		first, _ := slices.BinarySearchFunc(runs, from, func(r filler.Run, at uint64) int {
 			switch {
 			case r.Addr+uint64(len(r.Data))+r.Zero*image.PageSize <= at:
 				return -1
@@ -255,7 +255,7 @@ func (c *clanTree) end(h engine.Hold) {
 	c.wantNothing()
 }
 
-func (c *clanTree) finish(h engine.Hold, f *lazy.Filler) {
+func (c *clanTree) finish(h engine.Hold, f *filler.Filler) {
 	c.Helper()
 	stats, err := f.Fill(c.ctx(), nil)
 	must(c.T, err)

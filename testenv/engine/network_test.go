@@ -16,9 +16,9 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/lazy"
+	"drover/engine/filler"
 	"drover/internal/model/migration"
-	"drover/worker/workertest"
+	"drover/testenv/workertest"
 )
 
 // talker talks to itself over its own loopback: a child gives back all that it is sent, in order; and one connection is always half
@@ -178,7 +178,7 @@ func TestATreeInItsOwnNetworkKeepsItsConnections(t *testing.T) {
 func (v *netTree) restore(t *testing.T, e *criu.Engine, dumped engine.DumpRequest, memory copied) {
 	t.Helper()
 	eventually(t, "the tree has ended", func() bool { return len(v.pids()) == 0 })
-	var f *lazy.Filler
+	var f *filler.Filler
 	if dumped.Lazy {
 		f = startFiller(t, e, v.tree, dumped.Images.Name(), memory)
 		defer f.Close()

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Documentation/admin-guide/mm/pagemap.rst

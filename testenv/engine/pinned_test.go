@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // pinMemory registers a page as a buffer of io_uring, into which the kernel can then read without a page fault.

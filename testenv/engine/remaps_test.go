@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/model/migration"
 )
 

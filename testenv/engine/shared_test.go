@@ -14,8 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
 )
 
 // sharers are programs of which two processes write to the same memory; that of System V has an IPC namespace of its own.

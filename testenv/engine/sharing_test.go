@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/criu"
-	"drover/engine/lazy"
-	"drover/internal/linux/image"
+	"drover/engine/filler"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 //go:embed testdata/sharing.py
@@ -30,7 +30,7 @@ func (m copied) deduplicated() copied {
 				if stored[string(page)] == nil {
 					stored[string(page)] = page
 				}
-				all[pid] = append(all[pid], lazy.Run{Addr: r.Addr, Data: stored[string(page)]})
+				all[pid] = append(all[pid], filler.Run{Addr: r.Addr, Data: stored[string(page)]})
 				r.Addr += image.PageSize
 			}
 		}

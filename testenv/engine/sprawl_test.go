@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/lazy"
+	"drover/engine/filler"
+	"drover/engine/image"
 	"drover/engine/track"
-	"drover/internal/linux/image"
-	"drover/internal/linux/pagemap"
+	"drover/internal/linux/proc"
 )
 
 // startSprawl starts a process with little memory in a large address space.
@@ -54,14 +54,14 @@ func TestAddressSpaceWithoutMemoryCostsNone(t *testing.T) {
 				}
 			}
 		}
-		entries, err := lazy.Wanted(dir.Name(), uint64(h.tree.Pid))
+		entries, err := filler.Wanted(dir.Name(), uint64(h.tree.Pid))
 		must(t, err)
 		var left uint64
 		for _, e := range entries {
 			left += e.Pages
 		}
 		least := uint64(16 << 20 / image.PageSize)
-		if pagemap.HasScan() { // otherwise CRIU dumps small mappings itself
+		if proc.HasScan() { // otherwise CRIU dumps small mappings itself
 			least += 500
 		}
 		if left < least {

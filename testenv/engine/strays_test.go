@@ -12,9 +12,9 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/linux/injected"
+	"drover/engine/inject"
 	"drover/internal/linux/proc"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // startCommand starts a command as a tree.
@@ -39,7 +39,7 @@ func startCommand(t *testing.T, cmd *exec.Cmd) engine.Tree {
 // userfaultfdsOf lists those that a tree's processes have.
 func userfaultfdsOf(tree engine.Tree) (paths []string) {
 	for d := range proc.Descriptors(proc.InCgroup(tree.Cgroup)...) {
-		if d.Target() == injected.UserfaultfdLink {
+		if d.Target() == inject.UserfaultfdLink {
 			paths = append(paths, d.Path())
 		}
 	}

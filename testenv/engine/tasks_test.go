@@ -21,7 +21,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
 	"drover/testenv/internal/clients"

@@ -13,7 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 //go:embed testdata/unix.py

@@ -2,7 +2,7 @@ package mutations
 
 const (
 	takeovers = "coordinator/record/takeover.go"
-	unclaimed = "coordinator/internal/lifecycle/unknown.go"
+	unclaimed = "coordinator/services/unknown.go"
 )
 
 func init() { breakages = append(breakages, disasterBreakages...) }
@@ -12,7 +12,7 @@ var disasterBreakages = []breakage{
 		"./coordinator -run BehindItsHosts"},
 	{"disasters: a new workload gets the name of an unknown tree", []edit{{unclaimed, "if t.Epoch > retired || lives && l.stillLives(ctx, t) {", "if false && lives && t.Epoch > retired {"}},
 		"./coordinator -run UnknownTree"},
-	{"disasters: a takeover does not wait for a silent host", []edit{{"coordinator/internal/takeover/takeover.go", "if len(unheard) > 0 {", "if false {"}},
+	{"disasters: a takeover does not wait for a silent host", []edit{{"coordinator/rebuild/takeover.go", "if len(unheard) > 0 {", "if false {"}},
 		"./coordinator -run UnknownTree"},
 	{"disasters: a takeover does not ask for the host of the newest point", []edit{{takeovers, `!answers && last != "" &&`, `false && !answers &&`}},
 		"./coordinator/record -run Takeover"},
@@ -24,6 +24,6 @@ var disasterBreakages = []breakage{
 		"./coordinator/record -run RaisedEpoch"},
 	{"disasters: a restored record recovers by itself", []edit{{"coordinator/record/rebuild_backup.go", "if found.Stale && w.Life == Lost", "if false && w.Life == Lost"}},
 		"./coordinator/record -run Backup"},
-	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/internal/state/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},
-		"./worker/internal/state/resources -run Outlived"},
+	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},
+		"./worker/resources -run Outlived"},
 }

@@ -3,7 +3,7 @@ package mutations
 const (
 	leaseTerms   = "internal/model/lease/lease.go"
 	leasePromise = "internal/model/lease/promise.go"
-	leaseTable   = "coordinator/failover/table.go"
+	leaseTable   = "coordinator/recovery/decide_leases.go"
 	leaseRecord  = "coordinator/record/leases.go"
 	leaseSim     = "./testenv/sim/leasesim -schedules 20000"
 )

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 var (

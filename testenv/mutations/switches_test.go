@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 	"drover/testenv/year/script"
 )
 

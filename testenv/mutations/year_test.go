@@ -36,8 +36,8 @@ func scripted(cast, name string) string {
 }
 
 const (
-	wholePoints = "worker/internal/snapshot/capture_whole.go"
-	supervisors = "worker/internal/supervisor/"
+	wholePoints = "worker/snapshot/capture_whole.go"
+	supervisors = "worker/driver/supervisor/"
 )
 
 // unguarded keeps a worker from noticing that a unit lacks its condition, which is for the year to find.
@@ -56,20 +56,20 @@ var oldFaults = []breakage{
 		{restartBoot, "s.Tree == workload.Lost || wasRestarting || s.IsUnit", "s.Tree == workload.Lost"}},
 		scripted("db", "reboots")}, // it is protected, so only drover starts it after a boot
 	{"a service lacks its address after a boot", []edit{
-		{"worker/internal/workloads/follow/next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
-		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
+		{"worker/service/follow_next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
+		{"worker/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{
 		{wholePoints, "if !r.Spec.IsContainer() {", "if false {"},
 		{wholePoints, "\tm.Setup, m.Contents = ", "\tif true {\n\t\treturn nil\n\t}\n\tm.Setup, m.Contents = "},
 	},
 		scripted("job", "others-patched")}, // CRIU itself saves a program that was replaced on its own host
-	{"a stored point is never read", []edit{{"worker/internal/snapshot/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
+	{"a stored point is never read", []edit{{"worker/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
 		drawn("job", "damaged-point|label.workload")},
 	{"ok-to-stop overlooks the only restore points, which a drain leaves behind", []edit{
-		{"coordinator/internal/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"},
-		{"coordinator/internal/protection/orders.go", "Cordoned: h.Cordoned, ", ""},
-		{"coordinator/internal/protection/leaving.go", "checked: h.Cordoned", "checked: true"}},
+		{"coordinator/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"},
+		{"coordinator/protection/orders.go", "Cordoned: h.Cordoned, ", ""},
+		{"coordinator/protection/leaving.go", "checked: h.Cordoned", "checked: true"}},
 		drawn("job", "ok-to-stop|label.*|operator.*|host.keep|group.rm|cluster.unmanaged")},
 	{"a restart ends an adopted workload", []edit{
 		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},
@@ -78,12 +78,12 @@ var oldFaults = []breakage{
 	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "rm|cordon")},
 	{"a crash is not restarted, and raises no alarm", []edit{
 		{"internal/model/workload/restart.go", "c == Crashed || ", ""},
-		{"coordinator/internal/status/ends.go", "\t\twhy.Code = reason.WorkloadCrashed\n", ""}},
+		{"coordinator/status/ends.go", "\t\twhy.Code = reason.WorkloadCrashed\n", ""}},
 		drawn("job", "crash|label.workload")},
 	{"a crash is not restarted, and the advice is to remove the workload", []edit{
 		{"internal/model/workload/restart.go", "c == Crashed || ", ""},
-		{"coordinator/internal/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
+		{"coordinator/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
 		drawn("job", "crash|label.workload")},
-	{"a move parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},
+	{"a move parts a site, and health is ok", []edit{{"coordinator/health/decide_sets.go", "if len(members) < 2 || ", "if true || "}},
 		scripted("web,store", "parted")},
 }

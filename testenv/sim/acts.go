@@ -8,7 +8,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 var (
@@ -19,7 +19,7 @@ var (
 	fillingNow = &workerapi.Filling{Done: 1, All: 2}
 )
 
-// do is what an op does to a host: worker/internal/session's acts, worker/internal/workloads' places, the keeper and
+// do is what an op does to a host: worker/move's acts, worker/service' places, the keeper and
 // CRIU, as far as the protocol sees them.
 func (h *host) do(t *task, op rules.Op) error {
 	s := t.s

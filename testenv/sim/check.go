@@ -3,13 +3,12 @@ package sim
 import (
 	"cmp"
 	"fmt"
-
 	"time"
 
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // checker watches all hosts at once, and holds them to the rules of internal/model/safety.

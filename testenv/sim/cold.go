@@ -10,10 +10,10 @@ import (
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
-// This file is what worker/internal/workloads does in a cold move of a service. A program's files change when it stops,
+// This file is what worker/service does in a cold move of a service. A program's files change when it stops,
 // and when clients reach it. What it writes behind the barrier nobody was promised.
 
 // coldPart is records.Cold.

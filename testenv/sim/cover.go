@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 
 	"drover/internal/model/migration"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // fault is what went wrong.

@@ -2,8 +2,8 @@
 // duplicated, reordered or lost, which worker, keeper, CRIU, filler, host or leader dies around or within which step,
 // which clock jumps and which journal record is torn. A seed or a tape of choices determines it completely.
 //
-// The decisions are production code: record.State.Apply, drive.Next with View.Answered and Hear, the programs of
-// worker/session/rules, and journal.Parse. Their environment is a model: the network (net.go), the log and the leaders
+// The decisions are production code: record.State.Apply, moves.Next with View.Answered and Hear, the programs of
+// worker/move/rules, and journal.Parse. Their environment is a model: the network (net.go), the log and the leaders
 // (leader.go), a worker that executes ops (worker.go), and a host with keeper, CRIU and tree (host.go, acts.go).
 // check.go applies internal/model/safety after every op. At the end all faults are fixed, and every migration must
 // finish. A run also fails if a possible fault never occurred in some phase.
@@ -17,8 +17,8 @@
 //
 // # Recoveries
 //
-// A quarter of the schedules protect the workload, and add dead or isolated hosts. They also run protect.Next, ProofOf,
-// SendsPoints, ChoosePoint and NoNewer, and life.Outlived. The stored points (points.go) and the people who declare
+// A quarter of the schedules protect the workload, and add dead or isolated hosts. They also run protection.Next, ProofOf,
+// SendsPoints, ChoosePoint and NoNewer, and services.Outlived. The stored points (points.go) and the people who declare
 // hosts off, rightly or wrongly (recoveries.go), are modelled.
 //
 // # Restarts
@@ -26,7 +26,7 @@
 // Further schedules make the workload a unit with Restart=always, or a command with a restart policy (services.go). Its
 // trees crash and restart at any step, also during a move and while the worker is down. Hosts shut down and boot,
 // workers die between their record and the unit's files, and people start, stop, restore and finally remove it. The
-// worker's decisions are production code (restart.Next, with the leader's life.MayStart): why a tree has ended, whether
+// worker's decisions are production code (restart.Next, with the leader's services.MayStart): why a tree has ended, whether
 // another follows, and what a boot, a new worker or an order changes. follow.go gathers the facts and carries the
 // actions out on a model of systemd (manager.go), so the order of the worker's writes is still a model. Containers,
 // addresses and failed starts are left to the table test of restart.Next. As many schedules again move such a service

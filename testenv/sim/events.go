@@ -1,11 +1,11 @@
 package sim
 
 import (
-	"drover/coordinator/drive"
-	"drover/coordinator/life"
+	"drover/coordinator/moves"
+	"drover/coordinator/services"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // event is something that can happen now.
@@ -64,7 +64,7 @@ func (w *world) do(e event) {
 	}
 }
 
-// sees is what a session's watchers would do now: watchHold, watchFilling and probation of worker/internal/session.
+// sees is what a session's watchers would do now: watchHold, watchFilling and probation of worker/move.
 func (h *host) sees(s *session) func() {
 	if s.Role != migration.Target || s.Nothing || s.Cold {
 		return nil
@@ -151,7 +151,7 @@ func (w *world) news(h *host) {
 	if wl.Owner != h.name {
 		return
 	}
-	if change := life.News(wl, h.status(), w.lead.clock()); change != nil && w.apply(w.lead, change) == nil { // refused if the record has moved on
+	if change := services.News(wl, h.status(), w.lead.clock()); change != nil && w.apply(w.lead, change) == nil { // refused if the record has moved on
 		w.say("log", "the workload is %s on %s", w.state.Workloads[name].Life, h.name)
 	}
 }
@@ -163,8 +163,8 @@ func (w *world) endOrphans(h *host) {
 		if !ok || !m.Phase.Final() || s.Ended() || s.act != nil || !s.opened {
 			continue
 		}
-		for _, a := range drive.Stray(m) {
-			if a.Do == drive.Confirm {
+		for _, a := range moves.Stray(m) {
+			if a.Do == moves.Confirm {
 				if s.Verdict == migration.Commit && s.Ruled {
 					h.confirm(s, nil, a.Epoch)
 				}

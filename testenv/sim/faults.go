@@ -8,7 +8,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // injector makes the faults of a schedule.

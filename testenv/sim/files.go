@@ -4,11 +4,11 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/safety"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // disk is what a host's disk has in the place of the workload's volume. What setting aside does step by step,
-// worker/internal/files/volumes tests.
+// worker/files/volumes tests.
 type disk struct {
 	files bool // the workload's, all of them
 	safe  bool // they have been written to the disk

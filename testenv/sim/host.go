@@ -9,10 +9,10 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
-// What a host remembers of the workload, as worker/internal/workloads' record of it.
+// What a host remembers of the workload, as worker/service' record of it.
 type presence string
 
 const (
@@ -195,7 +195,7 @@ func (h *host) workerStarts() {
 	h.takeUpNext()
 }
 
-// reconcile is what a starting worker does about the workload, as in worker/internal/workloads/startup.
+// reconcile is what a starting worker does about the workload, as in worker/service.
 func (h *host) reconcile() {
 	p := &h.place
 	mayHaveRun := func(past *rules.Past) bool { return past.Req.Migration == p.id && past.MayHaveRun() }
@@ -292,7 +292,7 @@ func (h *host) tookUp(t *task) {
 }
 
 // takeUpAgain takes up sessions whose keepers did not answer, and tries again what has failed when one was taken up, as
-// worker/internal/session's untilOver.
+// worker/move's untilOver.
 func (h *host) takeUpAgain() {
 	if !h.serves() {
 		return
@@ -314,7 +314,7 @@ func (h *host) takeUpAgain() {
 	}
 }
 
-// findUnknown is worker/internal/session's: it gives a session to what is acquired by a migration, or reserved for it,
+// findUnknown is worker/move's: it gives a session to what is acquired by a migration, or reserved for it,
 // that has none here, because its opening could not be undone.
 func (h *host) findUnknown() {
 	p := &h.place

@@ -2,8 +2,8 @@ package sim
 
 import (
 	"drover/internal/model/migration"
-	"drover/worker/journal"
-	"drover/worker/session/rules"
+	"drover/worker/move/journal"
+	"drover/worker/move/rules"
 )
 
 // journalFile is the file in which a host's worker records the steps of its migrations.
@@ -71,7 +71,7 @@ func (jf *journalFile) load() ([]journal.Record, error) {
 	return got.Records, err
 }
 
-// writeOp writes an op's record, with what worker/internal/session puts into it.
+// writeOp writes an op's record, with what worker/move puts into it.
 func (jf *journalFile) writeOp(s *session, op rules.Op) error {
 	var data any
 	switch op {

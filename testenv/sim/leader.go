@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"drover/coordinator/drive"
-	"drover/coordinator/protect"
+	"drover/coordinator/moves"
+	"drover/coordinator/protection"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -24,27 +24,27 @@ type leader struct {
 	starts      bool // it has the workload restored, or asks what came of that
 	since       time.Duration
 	heard       [3]heard // of hosts, for a protected workload
-	hosts       map[string]protect.Host
+	hosts       map[string]protection.Host
 	status      map[string]workload.Status
-	orders      map[string]protect.Order // that the workload's host has taken
-	nextProtect time.Duration            // when it next decides what hosts are told about restore points
-	pauses      [4]time.Duration         // before which a host is not told again to drop points; the last is for the order to take them
+	orders      map[string]protection.Order // that the workload's host has taken
+	nextProtect time.Duration               // when it next decides what hosts are told about restore points
+	pauses      [4]time.Duration            // before which a host is not told again to drop points; the last is for the order to take them
 }
 
-// driver is one migration's, as drive.driver.
+// driver is one migration's, as moves.driver.
 type driver struct {
 	lead  *leader
 	id    migration.ID
-	view  drive.View
+	view  moves.View
 	slots []*slot
 	over  bool
 }
 
-// slot holds the call under way of one sort, as drive.slot.
+// slot holds the call under way of one sort, as moves.slot.
 type slot struct {
 	name  string
 	busy  bool
-	doing drive.Action
+	doing moves.Action
 	call  int // its number: another call's answer is not this one's
 	retry time.Duration
 }
@@ -97,7 +97,7 @@ func (l *leader) driver(id migration.ID) *driver {
 	return nil
 }
 
-// act starts what drive.Next asks for and is not under way.
+// act starts what moves.Next asks for and is not under way.
 func (d *driver) act() {
 	l, w := d.lead, d.lead.w
 	if l.gone || d.over || w.check.broken != nil {
@@ -107,11 +107,11 @@ func (d *driver) act() {
 		d.over = true
 		return
 	}
-	var wanted [8]drive.Action
+	var wanted [8]moves.Action
 	n := 0
 next:
-	for _, a := range drive.Next(d.view) {
-		if a.Do == drive.Wake {
+	for _, a := range moves.Next(d.view) {
+		if a.Do == moves.Wake {
 			continue // time passes when nothing else happens, and everybody acts then
 		}
 		for _, b := range wanted[:n] {
@@ -129,7 +129,7 @@ next:
 		for _, a := range wanted[:n] {
 			keep = keep || a.Slot() == s.name && s.doing.Same(a)
 		}
-		if s.busy && !keep && s.doing.Do != drive.Record {
+		if s.busy && !keep && s.doing.Do != moves.Record {
 			s.busy, s.call = false, 0 // cancelled: what it still brings is heard, its failure is not
 		}
 	}
@@ -153,14 +153,14 @@ func (d *driver) slot(name string) *slot {
 	return s
 }
 
-func (d *driver) start(s *slot, a drive.Action) {
+func (d *driver) start(s *slot, a moves.Action) {
 	w := d.lead.w
 	w.ids++
-	if a.Do == drive.Look {
+	if a.Do == moves.Look {
 		a.At = d.lead.clock()
 	}
 	s.busy, s.doing, s.call, s.retry = true, a, w.ids, 0
-	if a.Do == drive.Record {
+	if a.Do == moves.Record {
 		w.net.send(&message{kind: propose, from: d, action: a, call: w.ids})
 		return
 	}
@@ -172,7 +172,7 @@ func (d *driver) start(s *slot, a drive.Action) {
 	w.net.send(&message{kind: call, from: d, to: w.hostOf(host), id: d.id, action: a, call: w.ids})
 }
 
-func verdictOf(a drive.Action) string {
+func verdictOf(a moves.Action) string {
 	if a.Verdict == migration.Undecided {
 		return ""
 	}
@@ -193,7 +193,7 @@ func (d *driver) answered(m *message) {
 			s.retry = w.now + retryAfter
 		}
 	}
-	if m.action.Do != drive.Record && (mine || m.err == nil) {
+	if m.action.Do != moves.Record && (mine || m.err == nil) {
 		d.view.Answered(m.action, m.action.Role, m.state, m.err, d.lead.clock())
 	}
 	d.act()

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"drover/coordinator/drive"
-	"drover/coordinator/protect"
+	"drover/coordinator/moves"
+	"drover/coordinator/protection"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
@@ -32,7 +32,7 @@ type message struct {
 	from   *driver
 	to     *host
 	id     migration.ID
-	action drive.Action
+	action moves.Action
 	call   int
 	state  *workerapi.SessionState
 	err    error
@@ -40,7 +40,7 @@ type message struct {
 	boot   int // of the sending side's life; streams end with it
 	start  *start
 	lead   *leader // of tell
-	order  *protect.Action
+	order  *protection.Action
 	number uint64 // of that order
 	point  *point
 
@@ -142,7 +142,7 @@ func (nw *network) tell(s *session) {
 			return
 		}
 		st := s.SessionState
-		nw.send(&message{kind: told, from: d, action: drive.Action{Role: s.Role}, state: &st})
+		nw.send(&message{kind: told, from: d, action: moves.Action{Role: s.Role}, state: &st})
 	}
 	tellOne(nw.w.lead)
 	for _, l := range nw.w.old {

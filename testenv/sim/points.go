@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/life"
-	"drover/coordinator/protect"
+	"drover/coordinator/protection"
+	"drover/coordinator/services"
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
 	"drover/internal/model/safety"
@@ -30,7 +30,7 @@ type point struct {
 // started from are of a past that was given up.
 type line struct{ parent, from int }
 
-// store is what a host keeps of the workload's points, as worker/internal/snapshot/points' Store: two sides, of which
+// store is what a host keeps of the workload's points, as worker/points' Store: two sides, of which
 // the older one becomes the next point.
 type store struct {
 	sides [2]side
@@ -89,9 +89,9 @@ func (p *point) as(dir string) workerapi.Point {
 	return workerapi.Point{Workload: name, Epoch: p.epoch, Source: p.source, Time: p.time, Dir: dir, Order: p.order}
 }
 
-// guard is what a host does for the workload that runs there, as worker/internal/snapshot/points' Guard.
+// guard is what a host does for the workload that runs there, as worker/points' Guard.
 type guard struct {
-	order  protect.Order
+	order  protection.Order
 	number uint64
 	next   time.Duration
 	newest time.Time
@@ -171,7 +171,7 @@ func (l *leader) hear(h *host) (superseded bool) {
 	}
 	l.heard[h.index] = now
 	wl := l.state.Workloads[name]
-	return life.Outlived(wl, l.state.Migrations[wl.Migration], h.name, now.status)
+	return services.Outlived(wl, l.state.Migrations[wl.Migration], h.name, now.status)
 }
 
 // silence is coordinator's.
@@ -190,20 +190,20 @@ func (l *leader) silentFor(h *host) time.Duration {
 }
 
 // view is what deciding about points rests on; its maps are used again.
-func (l *leader) view() protect.View {
+func (l *leader) view() protection.View {
 	w := l.w
 	if l.hosts == nil {
-		l.hosts, l.status, l.orders = make(map[string]protect.Host, 3), map[string]workload.Status{}, map[string]protect.Order{}
+		l.hosts, l.status, l.orders = make(map[string]protection.Host, 3), map[string]workload.Status{}, map[string]protection.Order{}
 	}
 	clear(l.hosts)
 	clear(l.status)
-	v := protect.View{Now: begin.Add(w.now), Workloads: w.state.Workloads, Hosts: l.hosts, Status: l.status, Told: l.orders}
+	v := protection.View{Now: begin.Add(w.now), Workloads: w.state.Workloads, Hosts: l.hosts, Status: l.status, Told: l.orders}
 	for i, h := range w.hosts {
 		if _, member := w.state.Hosts[h.name]; !member {
 			continue
 		}
 		said := &l.heard[i]
-		host := protect.Host{Name: h.name, Address: h.name + ":1", Silent: l.silentFor(h), DiskFree: int64(10 + i), Points: said.kept}
+		host := protection.Host{Name: h.name, Address: h.name + ":1", Silent: l.silentFor(h), DiskFree: int64(10 + i), Points: said.kept}
 		if said.ever {
 			host.Heard = begin.Add(said.at)
 		}
@@ -227,22 +227,22 @@ func (l *leader) protect() {
 	if v.Early() {
 		return
 	}
-	actions, _ := protect.Next(v)
+	actions, _ := protection.Next(v)
 	for _, a := range actions {
-		if a.Do == protect.Note {
+		if a.Do == protection.Note {
 			_ = w.apply(l, a.Change) // the next round decides anew
 			continue
 		}
 		h := w.hostOf(a.Host)
 		pause := &l.pauses[h.index]
-		if a.Do == protect.Begin {
+		if a.Do == protection.Begin {
 			pause = &l.pauses[len(w.hosts)]
 		}
 		if w.now < *pause {
 			continue
 		}
 		*pause = w.now + 5*time.Second
-		if a.Do == protect.Drop {
+		if a.Do == protection.Drop {
 			l.checkDrop(h)
 		}
 		a.Order.At, a.Order.Until = v.Now, v.Now.Add(24*time.Hour)
@@ -254,7 +254,7 @@ func (l *leader) protect() {
 }
 
 // checkOrder checks an order to take points, and returns its number.
-func (l *leader) checkOrder(a protect.Action) uint64 {
+func (l *leader) checkOrder(a protection.Action) uint64 {
 	recorded := l.w.state.Workloads[name].Points
 	var hosts []string
 	for _, on := range recorded.All() {
@@ -278,7 +278,7 @@ func (h *host) told(m *message) {
 		return
 	}
 	switch m.order.Do {
-	case protect.Begin:
+	case protection.Begin:
 		if h.guard != nil && m.number < h.guard.number {
 			return
 		}
@@ -287,7 +287,7 @@ func (h *host) told(m *message) {
 		if !w.chance(w.inject.perOp) { // else the answer is lost
 			m.lead.orders[name], m.lead.pauses[len(w.hosts)] = m.order.Order, 0
 		}
-	case protect.Drop:
+	case protection.Drop:
 		w.cover.try(pointsDropped)
 		w.say(h.name, "is told to drop its points")
 		h.store = store{}
@@ -359,9 +359,9 @@ func (l *leader) checkUnknown() error {
 	}
 	v := l.view()
 	v.Workloads, v.Told = nil, nil
-	actions, _ := protect.Next(v)
+	actions, _ := protection.Next(v)
 	for _, a := range actions {
-		if a.Do == protect.Drop {
+		if a.Do == protection.Drop {
 			return safety.DroppedOnOrder(a.Host, false)
 		}
 	}
@@ -369,10 +369,10 @@ func (l *leader) checkUnknown() error {
 }
 
 // unheard are the members that may have points and do not answer, as coordinator's PointsOf finds them.
-func (l *leader) unheard() (all []protect.Unheard) {
+func (l *leader) unheard() (all []protection.Unheard) {
 	wl := l.w.state.Workloads[name]
 	for _, h := range l.w.hosts {
-		u := protect.Unheard{Host: h.name}
+		u := protection.Unheard{Host: h.name}
 		if kept := l.heard[h.index].kept; len(kept) > 0 {
 			u.Said = kept[0]
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/protect"
+	"drover/coordinator/protection"
 	"drover/coordinator/record"
 	"drover/internal/model/restart"
 	"drover/internal/model/safety"
@@ -103,14 +103,14 @@ func (w *world) operatorRecovers() {
 	if silent && (!owner.up || !w.calm && w.draw(2) == 1) { // who looks at the machine knows; others believe what they say
 		o.Off, o.Reason = owner.name, "it is dark"
 	}
-	proof, err := protect.ProofOf(wl, silent, o.Off)
+	proof, err := protection.ProofOf(wl, silent, o.Off)
 	switch {
-	case err != nil || proof == protect.Lives:
+	case err != nil || proof == protection.Lives:
 		return
-	case proof == protect.Vouched && owner.heeds():
+	case proof == protection.Vouched && owner.heeds():
 		w.cover.try(wordRefused)
 		return
-	case proof == protect.Vouched && protect.SendsPoints(wl, l.newestPoint(), l.silentFor(owner), begin.Add(w.now)) != nil:
+	case proof == protection.Vouched && protection.SendsPoints(wl, l.newestPoint(), l.silentFor(owner), begin.Add(w.now)) != nil:
 		w.cover.try(wordRefused)
 		w.say("operator", "is told that %s sends points: it is not off", owner.name)
 		return
@@ -119,13 +119,13 @@ func (w *world) operatorRecovers() {
 	if len(points) == 0 {
 		return
 	}
-	from, err := protect.ChoosePoint(wl, points, o, func(host string) int64 { return int64(w.hostOf(host).index) })
+	from, err := protection.ChoosePoint(wl, points, o, func(host string) int64 { return int64(w.hostOf(host).index) })
 	if err != nil || !w.mayStart(w.hostOf(from.Host)) {
 		return
 	}
-	if unheard := l.unheard(); protect.NoNewer(wl, from, o, unheard) != nil {
+	if unheard := l.unheard(); protection.NoNewer(wl, from, o, unheard) != nil {
 		w.cover.try(newerAwaited)
-		if !slices.ContainsFunc(unheard, func(u protect.Unheard) bool { return w.hostOf(u.Host).burnt }) {
+		if !slices.ContainsFunc(unheard, func(u protection.Unheard) bool { return w.hostOf(u.Host).burnt }) {
 			return
 		}
 		w.say("operator", "accepts the older point on %s", from.Host)
@@ -134,7 +134,7 @@ func (w *world) operatorRecovers() {
 	if w.check.chosenPoint(from, !o.Point.IsZero()); w.check.broken != nil {
 		return
 	}
-	vouched := proof == protect.Vouched
+	vouched := proof == protection.Vouched
 	w.takeFrom(wl, w.hostOf(from.Host), func() { w.recoverFrom(wl, from, known, o, vouched) })
 }
 
@@ -233,7 +233,7 @@ func (h *host) restoreFrom(s *start) bool {
 func (h *host) replied(superseded bool) {
 	w, t := h.w, h.place.tree
 	wl := w.state.Workloads[name]
-	if superseded && h.place.state == running { // worker/internal/workloads' Superseded
+	if superseded && h.place.state == running { // worker/service' Superseded
 		if w.services && wl.Owner == h.name && !h.declaredOff {
 			w.check.breaks("%s fences the tree of its own service, and nobody has declared it off", h.name)
 		}

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"drover/coordinator/life"
 	"drover/coordinator/record"
+	"drover/coordinator/services"
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
@@ -56,7 +56,7 @@ func (w *world) restoreOn(wl record.Workload, h *host) {
 	w.net.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1}})
 }
 
-// ordered is an order's arrival: worker/internal/workloads' Restore and Withdraw, and the answer.
+// ordered is an order's arrival: worker/service' Restore and Withdraw, and the answer.
 func (h *host) ordered(s *start) {
 	w, p := h.w, &h.place
 	if !h.heeds() {
@@ -127,7 +127,7 @@ func (s *start) answered(w *world) {
 	if wl.Epoch != s.epoch || wl.Life != record.Starting {
 		return
 	}
-	if change := life.Settled(wl, s.said); w.apply(s.lead, change) == nil {
+	if change := services.Settled(wl, s.said); w.apply(s.lead, change) == nil {
 		now := w.state.Workloads[name]
 		w.say("log", "the workload is %s on %s at epoch %d", now.Life, now.Owner, now.Epoch)
 	}

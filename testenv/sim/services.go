@@ -5,9 +5,9 @@ import (
 	"syscall"
 	"time"
 
-	"drover/coordinator/life"
-	"drover/coordinator/protect"
+	"drover/coordinator/protection"
 	"drover/coordinator/record"
+	"drover/coordinator/services"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 )
@@ -144,7 +144,7 @@ func (w *world) hearService(h *host) {
 	}
 	w.net.errand(func() {
 		if wl := w.state.Workloads[name]; l == w.lead && wl.Owner == h.name {
-			if change := life.News(wl, st, l.clock()); change != nil && w.apply(l, change) == nil {
+			if change := services.News(wl, st, l.clock()); change != nil && w.apply(l, change) == nil {
 				w.cover.turn(lateNews)
 				w.say("log", "late news of %s: %T", h.name, change)
 			}
@@ -155,7 +155,7 @@ func (w *world) hearService(h *host) {
 
 // confirmStart starts a workload whose owner asks for that after a boot.
 func (w *world) confirmStart(h *host, st workload.Status) {
-	if wl := w.state.Workloads[name]; wl.Owner == h.name && life.MayStart(wl, st) && w.startOnOwner() {
+	if wl := w.state.Workloads[name]; wl.Owner == h.name && services.MayStart(wl, st) && w.startOnOwner() {
 		w.cover.turn(startConfirmed)
 	} else if st.AsksToStart && wl.Owner != h.name {
 		w.cover.turn(startDenied)
@@ -200,11 +200,11 @@ func (w *world) operatorStops(again bool) {
 
 // hasEnded reports whether the record's end lets another host have the workload without anybody's word.
 func (w *world) hasEnded(wl record.Workload) bool {
-	proof, err := protect.ProofOf(wl, w.silent(wl.Owner), "")
+	proof, err := protection.ProofOf(wl, w.silent(wl.Owner), "")
 	if err != nil && wl.MayRestart() {
 		w.cover.turn(armedAndSilent)
 	}
-	return err == nil && proof == protect.Ended
+	return err == nil && proof == protection.Ended
 }
 
 func (w *world) silent(host string) bool {
@@ -249,7 +249,7 @@ func (ck *checker) checkStarts(wrongly []string) {
 	if !wl.Ended() || len(able) == 0 {
 		return
 	}
-	if proof, err := protect.ProofOf(wl, true, ""); err == nil && proof == protect.Ended {
+	if proof, err := protection.ProofOf(wl, true, ""); err == nil && proof == protection.Ended {
 		if err := safety.EndStands(able, wl.Owner); err != nil {
 			ck.breaks("%v", err)
 		}

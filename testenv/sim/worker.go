@@ -4,14 +4,14 @@ import (
 	"errors"
 	"strconv"
 
-	"drover/coordinator/drive"
+	"drover/coordinator/moves"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
-// session is one side of a migration in a worker, as worker/internal/session's: it is gone when the worker is.
+// session is one side of a migration in a worker, as worker/move's: it is gone when the worker is.
 type session struct {
 	rules.Session
 	h      *host
@@ -80,7 +80,7 @@ func (h *host) called(m *message) {
 		w.net.answer(m, nil, errs.New(errs.Unavailable, "host %s does not answer", h.name))
 		return
 	}
-	if m.action.Do == drive.Open {
+	if m.action.Do == moves.Open {
 		h.open(m)
 		return
 	}
@@ -98,13 +98,13 @@ func (h *host) called(m *message) {
 	}
 	s.heard = int(w.now / tick)
 	switch m.action.Do {
-	case drive.CutOver:
+	case moves.CutOver:
 		err := s.CutOver(m.action.Epoch)
 		s.mayFreeze = s.mayFreeze || err == nil
 		w.net.answer(m, nil, err)
-	case drive.Decide:
+	case moves.Decide:
 		h.decide(s, m, m.action.Verdict, m.action.Epoch)
-	case drive.Confirm:
+	case moves.Confirm:
 		if m.action.Keep && s.act == nil {
 			_ = s.Keep(m.action.Epoch) // it refuses only what the confirmation refuses too
 		}

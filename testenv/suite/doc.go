@@ -15,7 +15,7 @@
 //
 // # Keeping a test steady
 //
-//   - All chance comes from DROVER_SEED, 1 by default, through internal/testseed. A test prints its seed.
+//   - All chance comes from DROVER_SEED, 1 by default, through testenv/testseed. A test prints its seed.
 //   - Test a timeout in a testing/synctest bubble. Test a delay by its cause, such as a packet or a neighbour's state.
 //   - Wait for a condition: with testwait.Until in unit tests, and on hosts for what the cluster records or with
 //     hosttest.Eventually. Their limits only detect hangs. A shorter limit says on its line why a busy machine keeps it.
@@ -36,7 +36,7 @@
 //
 // This writes files in 25 different ways and compares every byte. Run it on ext4, XFS, btrfs, overlayfs and tmpfs:
 //
-//	go test ./worker/internal/files/mirror -run NoChange -v -args -stops 10 -on DIR,DIR
+//	go test ./worker/files/mirror -run NoChange -v -args -stops 10 -on DIR,DIR
 //
 // # Services, sets and fleets
 //
@@ -98,25 +98,25 @@
 // Each subject has its own tests:
 //
 //	# transfer certificates
-//	go test ./internal/crypto/pki ./transfer/link ./worker/internal/session -run 'Transfer|OnlyTheSource|Older'
+//	go test ./internal/crypto/pki ./transfer/link ./worker/move -run 'Transfer|OnlyTheSource|Older'
 //	# revocation, tokens
 //	go test ./coordinator -run 'WhoIsRemoved|JoinedAnew|ATokenLetsOneMachineIn|AUsedToken'
 //	# renewal, rotation
-//	go test ./coordinator ./worker/internal/agent -run 'Renew|Certif|TheClustersKey'
+//	go test ./coordinator ./worker -run 'Renew|Certif|TheClustersKey'
 //	# roles
 //	go test ./coordinator -run 'EveryRouteRefuses|PeopleAreRefused|WhatIsForCoordinators|NoRouteBelowOperator|AMoverCannot|SteeringAPlan|ItsAuthor|AFormerAdmin'
 //	# channels
-//	go test ./coordinator ./worker/internal/agent ./worker/internal/snapshot/points -run 'OnlyCoordinators|OnlyWhat'
+//	go test ./coordinator ./worker ./worker/points -run 'OnlyCoordinators|OnlyWhat'
 //	# mounts named by a source
 //	go test ./coordinator -run 'ASourceDoesNotChoose|ASourceFindsOnly'
 //	# stream integrity, swap
-//	go test ./transfer ./worker/internal/agent -run 'FlippedBit|AnotherMigration|Bomb|Swapped'
+//	go test ./transfer ./worker -run 'FlippedBit|AnotherMigration|Bomb|Swapped'
 //	# encrypted points
-//	go test ./worker/internal/workloads ./coordinator -run 'AnEncryptedPoint|TheKeyOfPoints'
+//	go test ./worker/service ./coordinator -run 'AnEncryptedPoint|TheKeyOfPoints'
 //	# leftovers
-//	go test ./worker/internal/... ./worker/internal/session -run 'WhatAWorkloadLeaves|NothingSecret|JournalForgets'
+//	go test ./worker/internal/... ./worker/move -run 'WhatAWorkloadLeaves|NothingSecret|JournalForgets'
 //	# ownership
-//	go test ./worker/internal/workloads ./worker/internal/... -run 'ABadCheckpoint|WhoOwns|NobodyElse|LeadsNowhere'
+//	go test ./worker/service ./worker/internal/... -run 'ABadCheckpoint|WhoOwns|NobodyElse|LeadsNowhere'
 //	# drover dev, terminals
 //	go test ./cmd/drover/... -run 'DevTrusts|DoesNotSteer|KeepsItsColours'
 //	# exec, cp

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/rootfs"
+	"drover/testenv/testseed"
 )
 
 // casesFile has the command lines that have once failed in a soak. e2e runs them.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/rootfs"
+	"drover/testenv/testseed"
 )
 
 // job is a name for long tests. docs/testing.md says what each job shows.
@@ -48,7 +48,7 @@ var jobs = []job{
 		repeat(2, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
 		repeat(2, "./testenv/sim/setsim -schedules 12500 -seed $DROVER_SEED")),
 	newJob("mutations", 2, split(12, "./testenv/mutations -run IsCaught -all")),
-	newJob("damages", 1, once("./worker/internal/snapshot/points -run DrawnDamage -damages 1000 -damage-seed $DROVER_SEED")),
+	newJob("damages", 1, once("./worker/points -run DrawnDamage -damages 1000 -damage-seed $DROVER_SEED")),
 
 	pairedJob("chaos", 20, split(24, moves+"-run 'TestKillPoints$' -rounds 1 -stop 30s -beat 5ms")),
 	pairedJob("chaos-containers", 5,
@@ -67,7 +67,7 @@ var jobs = []job{
 		once(programs+"-run Awkward/threads_that_end -state-moves 100"),
 		once(programs+"-run ASetKeeps -set-unix -set-moves 6"),
 		once(programs+"-run OnABridge -bridge-moves 8"),
-		once("./worker/internal/workloads -run TakenBackTogether -cuts 25"),
+		once("./worker/service -run TakenBackTogether -cuts 25"),
 		repeat(2, engine+"-run DrawnChurn -churn 100"),
 		once(engine+"-run IsKilled -kills 25 -injection-kills 250")),
 
@@ -93,7 +93,7 @@ var jobs = []job{
 	newJob("newer-criu", 1, with(rootfs.WithEnv+"="+rootfs.NewerCRIU,
 		[]string{goSuite + "core"},
 		once("./testenv/engine"),
-		once("./worker/internal/workloads"),
+		once("./worker/service"),
 		once(programs+"-run 'ASiteOnLoopback|ASetKeeps|HardenedService|AServerWithManyConnections'"),
 		once(programs+"-parallel 3 -run 'TestZoo$/^unit$' -zoo all -zoo-rounds 1"),
 		once("./testenv/year -run AYear -seeds 1 -steps 150"))),

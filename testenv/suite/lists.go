@@ -19,28 +19,28 @@ var coreTests = testList{
 		"TestFinalStates",
 		"TestTheLifeOfAWorkload", // with an adopted process
 	},
-	"testenv/e2e/recovery":           {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
-	"worker/internal/driver/drivers": {"TestThePodDriverKeepsTheContract"},
-	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
+	"testenv/e2e/recovery": {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
+	"worker/driver/kinds":  {"TestThePodDriverKeepsTheContract"},
+	"testenv/engine":       {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
-	"testenv/built":               nil,
-	"testenv/patchday":            nil,
-	"testenv/release/kept":        nil,
-	"testenv/rootfs":              nil,
-	"testenv/suite":               nil,
-	"worker/internal/doctor":      nil,
-	"worker/internal/tree/probe":  nil,
-	"worker/internal/keeper/pid1": nil,
+	"testenv/built":        nil,
+	"testenv/patchday":     nil,
+	"testenv/release/kept": nil,
+	"testenv/rootfs":       nil,
+	"testenv/suite":        nil,
+	"worker/doctor":        nil,
+	"worker/probe":         nil,
+	"worker/keeper/pid1":   nil,
 }
 
 // raceTests run with the race detector in `make e2e`. Their packages have the flag -races for that. `make test` runs
 // them without it, except the slowRaceTests.
-var raceTests = testList{"worker/internal/workloads": nil}
+var raceTests = testList{"worker/service": nil}
 
 // slowRaceTests take over five seconds each.
 var slowRaceTests = testList{
-	"worker/internal/workloads": {
+	"worker/service": {
 		"TestAConnectionOutlivesTheDeathOfWhoHeldIt",
 		"TestAConnectionOutlivesTheMoveOfItsAddress",
 		"TestADrillTouchesNothing",

@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"drover/internal/errs"
-	"drover/internal/testseed"
 	"drover/testenv/rootfs"
+	"drover/testenv/testseed"
 )
 
 func main() {

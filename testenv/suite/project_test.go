@@ -51,7 +51,7 @@ func check(t *testing.T, err error) {
 }
 
 // onlyForARM64 lists the files whose tests TestTheInjectorOnARM64 runs in a virtual machine.
-var onlyForARM64 = []string{"internal/linux/calls/decide_arm64_test.go", "testenv/engine/registers_arm64_test.go"}
+var onlyForARM64 = []string{"engine/calls/decide_arm64_test.go", "testenv/engine/registers_arm64_test.go"}
 
 func TestSomeTargetRunsEveryTest(t *testing.T) {
 	p := readProject(t)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 )
 
 // seedVariable stands for the seed in a job's command line.

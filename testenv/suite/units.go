@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/testseed"
 	"drover/testenv/internal/race"
+	"drover/testenv/testseed"
 )
 
 func (s suite) unit(ctx context.Context, r *results) error {

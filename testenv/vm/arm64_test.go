@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 	"drover/testenv/vm"
 )
 
@@ -42,7 +42,7 @@ func TestTheInjectorOnARM64(t *testing.T) {
 	m := started(t, func() (*vm.Machine, error) {
 		return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13ARM64, Megabytes: 2048})
 	})
-	runTests(t, m, "./internal/linux/calls", ".", insideEnv)
+	runTests(t, m, "./engine/calls", ".", insideEnv)
 	const engineTests = "./testenv/engine"
 	_, err := m.Run(t.Context(), "ln", "-s", "tests", filepath.Join(programs, built.TestsName(engineTests))) // they copy themselves to a test host
 	fixture.Check(t, err)

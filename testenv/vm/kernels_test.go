@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 	"drover/testenv/vm"
 )
 

@@ -10,7 +10,7 @@ import (
 // theWatchReports runs the inventory's tests on the machine's own disk. A test host's root is an overlay, which Linux 6.1
 // cannot watch.
 func theWatchReports(t *testing.T, m *vm.Machine) {
-	runTests(t, m, "./worker/internal/files/inventory", "AWatchedInventory|ALaterLook|LostEvents|TheWatchSays", insideEnv)
+	runTests(t, m, "./worker/files/inventory", "AWatchedInventory|ALaterLook|LostEvents|TheWatchSays", insideEnv)
 }
 
 // localFilesComeAlong moves a service that names none of its files, there and back.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/linux/carry"
+	"drover/engine/conns"
 	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/clients"
@@ -80,7 +80,7 @@ func aMoveIsRolledBack(t *testing.T, s *site) {
 		t.Fatalf("alpha has %d copies and beta %d", here, there)
 	}
 	digest = r.change(t)
-	idle, err := clients.Connect(t.Context(), r.from, r.address+":6379", clients.Redis, carry.Least+8)
+	idle, err := clients.Connect(t.Context(), r.from, r.address+":6379", clients.Redis, conns.Least+8)
 	fixture.Check(t, err)
 	defer idle.Close()
 	m = s.move(t, "redis", "beta", "--fill", "running")

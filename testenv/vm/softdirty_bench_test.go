@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
+	"drover/engine/image"
+	"drover/engine/track"
 	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -69,7 +69,7 @@ func BenchmarkHookedFaultsEmulated(b *testing.B) {
 		return float64(time.Since(began)) / pages
 	}
 	sample.Print("plain", "instructions", perFault())
-	fixture.Check(b, mmwatch.ProbeMMWatch()) // the programs stay
+	fixture.Check(b, track.ProbeMMWatch()) // the programs stay
 	runtime.GC()
 	sample.Print("hooked", "instructions", perFault())
 }

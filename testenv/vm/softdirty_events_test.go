@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
+	"drover/engine/image"
+	"drover/engine/track"
 	"drover/internal/linux/proc"
-	"drover/internal/testwait"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testwait"
 )
 
 const hugeBytes = 512 * image.PageSize
@@ -44,7 +44,7 @@ func newBlocks(t *testing.T) blocks {
 func (m blocks) at(offset uint64) uint64 { return uint64(uintptr(unsafe.Pointer(&m[0]))) + offset }
 
 // expect takes the events, and compares those that begin in m with the ranges in want, which are relative to m.
-func (m blocks) expect(t *testing.T, w *mmwatch.MMWatch, want ...image.Range) {
+func (m blocks) expect(t *testing.T, w *track.MMWatch, want ...image.Range) {
 	t.Helper()
 	var got []image.Range
 	ranges, _ := w.Take()
@@ -58,9 +58,9 @@ func (m blocks) expect(t *testing.T, w *mmwatch.MMWatch, want ...image.Range) {
 	}
 }
 
-func watchOf(t *testing.T, pid int) *mmwatch.MMWatch {
+func watchOf(t *testing.T, pid int) *track.MMWatch {
 	t.Helper()
-	w, err := mmwatch.OpenMMWatch(pid)
+	w, err := track.OpenMMWatch(pid)
 	fixture.Check(t, err)
 	t.Cleanup(w.Close)
 	return w
@@ -134,7 +134,7 @@ func bitsThatSomebodyElseClearsMakeTheRangesIncomplete(t *testing.T) {
 	if _, complete := w.Take(); complete {
 		t.Error("it has not noticed")
 	}
-	for _, w := range []*mmwatch.MMWatch{w, beside} {
+	for _, w := range []*track.MMWatch{w, beside} {
 		if _, complete := w.Take(); !complete {
 			t.Error("the ranges are still incomplete, or those of another process are")
 		}
@@ -155,11 +155,11 @@ func moreEventsThanFitMakeTheRangesIncomplete(t *testing.T) {
 func anAddressSpaceHasOneWatchUntilItIsReplaced(t *testing.T) {
 	pid, execute := sleeper(t)
 	w := watchOf(t, pid)
-	if _, err := mmwatch.OpenMMWatch(pid); !errors.Is(err, mmwatch.ErrBusy) {
+	if _, err := track.OpenMMWatch(pid); !errors.Is(err, track.ErrBusy) {
 		t.Errorf("a second watch: %v", err)
 	}
 	fixture.Check(t, w.Check())
 	fixture.Check(t, execute())
-	testwait.Until(t, "it has noticed execve", func() bool { return errors.Is(w.Check(), mmwatch.ErrOther) })
+	testwait.Until(t, "it has noticed execve", func() bool { return errors.Is(w.Check(), track.ErrOther) })
 	watchOf(t, pid)
 }

@@ -15,10 +15,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/mmwatch"
+	"drover/engine/track"
 	"drover/internal/linux/proc"
-	"drover/internal/testwait"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testwait"
 )
 
 // pidNamespacesHangNobody needs a kernel before 6.9 in which nobody has attached the programs yet.
@@ -36,19 +36,19 @@ func init() {
 	if os.Getenv(probesEnv) == "" {
 		return
 	}
-	var w *mmwatch.MMWatch
+	var w *track.MMWatch
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		if w != nil {
 			w.Close()
 		}
-		err := mmwatch.ProbeMMWatch()
+		err := track.ProbeMMWatch()
 		if err == nil {
-			w, err = mmwatch.OpenMMWatch(os.Getpid())
+			w, err = track.OpenMMWatch(os.Getpid())
 		}
 		switch {
-		case errors.Is(err, mmwatch.ErrNested):
+		case errors.Is(err, track.ErrNested):
 			fmt.Println("nested")
-		case errors.Is(err, mmwatch.ErrStalled):
+		case errors.Is(err, track.ErrStalled):
 			fmt.Println("stalled")
 		default:
 			fmt.Println(err)
@@ -148,7 +148,7 @@ func aNamespaceThatCannotEndHoldsUpNoWatch(t *testing.T) {
 // withAnAnchorAWatchEndsWithItsPidNamespace is a test host's power cut. Another namespace holds up all grace periods
 // meanwhile, so any wait for one would show.
 func withAnAnchorAWatchEndsWithItsPidNamespace(t *testing.T) {
-	fixture.Check(t, mmwatch.MMAnchor())
+	fixture.Check(t, track.MMAnchor())
 	stuckNamespace(t)
 	prober(t, true)("<nil>")
 }

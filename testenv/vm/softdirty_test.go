@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/inject"
 	"drover/engine/track"
-	"drover/engine/track/inject"
 	"drover/internal/linux/freezer"
-	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
-	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 	"drover/testenv/vm"
 )
 
@@ -75,12 +74,12 @@ func drawPrograms(t *testing.T, tracker string, programs int) {
 		return track.NewWP(tree, func() (*inject.Injector, error) { return inject.Start(exec.Command("drover", "keeper", "inject")) }, nil)
 	}
 	if tracker == "softdirty" {
-		if mmwatch.StayAttached() {
+		if track.StayAttached() {
 			t.Run("pid namespaces", pidNamespacesHangNobody) // before this process attaches the programs
 		}
 		keepsPrograms, _ := sleeper(t) // loading them for each tracker would take most of the time
 		watchOf(t, keepsPrograms)
-		fixture.Check(t, mmwatch.ProbeMMWatch())
+		fixture.Check(t, track.ProbeMMWatch())
 		t.Run("events", eventsAreNoted)
 		open = func(tree engine.Tree) track.Exact {
 			exact, _ := track.AsExact(track.NewSoftDirty(tree))

@@ -3,7 +3,7 @@ package vm_test
 import (
 	"testing"
 
-	"drover/internal/linux/statelist"
+	"drover/testenv/statelist"
 	"drover/testenv/vm"
 )
 
@@ -19,7 +19,7 @@ func TestEveryFieldOfDebiansKernelsHasAClass(t *testing.T) {
 			}
 			unclassed, err := statelist.Unclassed(types)
 			if err != nil || len(unclassed) > 0 {
-				t.Errorf("these fields need a class in internal/linux/statelist: %v (error: %v)", unclassed, err)
+				t.Errorf("these fields need a class in testenv/statelist: %v (error: %v)", unclassed, err)
 			}
 		})
 	}

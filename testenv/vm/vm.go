@@ -64,7 +64,7 @@ type Options struct {
 	Kernel    Kernel
 	Megabytes int
 	With      []string // the extras of its test hosts, which must have all of them (see rootfs.Extras)
-	// Bare says that it will have no test hosts. Otherwise its init calls mmwatch.MMAnchor for them.
+	// Bare says that it will have no test hosts. Otherwise its init calls track.MMAnchor for them.
 	Bare bool
 	// Tap, from host.Bed.Tap, becomes its eth0 once it has loaded the module virtio_net. It may be nil.
 	Tap *os.File

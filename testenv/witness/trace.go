@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // Trace records a tree's beats and the test's notes in order, to be judged later against the sequence of owners. Unlike
@@ -18,7 +18,7 @@ type Trace struct {
 	runs []run
 	last Beat
 	by   map[string]uint64 // the count of each host's last beat
-	beat notify.Signal     // fires at every beat
+	beat wait.Signal       // fires at every beat
 }
 
 // run is beats of one host, one after the other, with rising counts; or a note.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testwait"
+	"drover/testenv/testwait"
 )
 
 func beats(lines string) *Witness {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/linux/carry"
+	"drover/engine/conns"
 	"drover/internal/linux/osfile"
 	"drover/testenv/host"
 )
@@ -56,7 +56,7 @@ func (l *line) ask(question string) (string, error) {
 }
 
 // crowds has the workloads whose clients keep so many connections that moves and restore points carry them.
-var crowds = map[string]int{"job": carry.Least + 8, "db": carry.Least + 8}
+var crowds = map[string]int{"job": conns.Least + 8, "db": conns.Least + 8}
 
 func (c *client) hangUp() {
 	osfile.CloseAll(c.lines)

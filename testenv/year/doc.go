@@ -34,8 +34,8 @@
 // It is also the only worker on which podman-restart.service does not start containers at a boot.
 //
 // Each workload's client notes about ten numbered writes a second. Those of job and db spread them over 72 connections,
-// which drover carries ([drover/internal/linux/carry]). Those two also have 16 sleeping threads and two forks, which
-// are plain ([drover/internal/linux/plain]); the forks must count each write. So must an io_uring in cache and db, which
+// which drover carries ([drover/engine/conns]). Those two also have 16 sleeping threads and two forks, which
+// are plain ([drover/engine/tasks]); the forks must count each write. So must an io_uring in cache and db, which
 // also listen with MPTCP, unless the year begins under the last release. All but memo and draft sync a write
 // before they acknowledge it. A worker has two small ext4 disks, for its state and for /srv. The bucket is
 // testenv/s3model.

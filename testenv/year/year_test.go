@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testseed"
+	"drover/testenv/testseed"
 	"drover/testenv/year/script"
 )
 

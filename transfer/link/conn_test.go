@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/crypto/pki"
+	"drover/testenv/transfertest"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
-	"drover/transfer/transfertest"
 )
 
 // TestConnIsANetConn runs the Go project's own suite for net.Conn: deadlines, races, half-done reads and writes.

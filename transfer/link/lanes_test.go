@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"drover/internal/crypto/pki"
+	"drover/testenv/transfertest"
 	"drover/transfer"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
-	"drover/transfer/transfertest"
 )
 
 // road is a page stream from alpha to beta over SSH that records its connections.

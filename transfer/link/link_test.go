@@ -18,9 +18,9 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
+	"drover/testenv/transfertest"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
-	"drover/transfer/transfertest"
 )
 
 // cluster is an authority and a network in memory on which identities are hosts.

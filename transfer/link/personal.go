@@ -13,7 +13,7 @@ import (
 
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 // AsOperator authenticates with a user's own keys, in the same order as ssh: keyFile if it is not "", the keys of the
@@ -104,7 +104,7 @@ func fileSigner(file string) (ssh.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, _ := textfile.Decode(content) // what is no text is no key
+	text, _ := text.Decode(content) // what is no text is no key
 	if strings.HasPrefix(text, "PuTTY-User-Key-File") {
 		return nil, errs.New(errs.Invalid, "it is in PuTTY's format").WithNext("puttygen %s -O private-openssh -o ~/.ssh/id_drover", file)
 	}

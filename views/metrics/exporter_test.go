@@ -13,8 +13,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/testenv/viewstest"
 	"drover/views"
-	"drover/views/viewstest"
 )
 
 // expect scrapes anew, and checks that lines begin with the given texts; after a "!", that none does.

@@ -19,8 +19,8 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/testenv/viewstest"
 	"drover/views"
-	"drover/views/viewstest"
 )
 
 var errDown = errors.New("down")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/maintain"
+	"drover/coordinator/maintenances"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -151,7 +151,7 @@ func auditEvents(audit []api.AuditEntry, operations []api.Operation) (all []even
 		case "admit":
 			isShown = false
 		case "plan-state":
-			isShown = e.Who != "" || maintain.OwnerOf(entry.On) == ""
+			isShown = e.Who != "" || maintenances.OwnerOf(entry.On) == ""
 		}
 		isStep := slices.ContainsFunc(operations, func(o api.Operation) bool { return isStepOf(o, entry) })
 		if isShown && (!isStep || e.Tone != "") {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/maintain"
+	"drover/coordinator/maintenances"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
@@ -155,7 +155,7 @@ func askResume(ctx context.Context, o order, q *question) error {
 	}
 	hosts := strings.Join(names, ", ")
 	r := &resumption{Command: m.Spec.Command, Failed: failed}
-	if _, refused := maintain.Steer(m, api.SteerResume, o.page.Time); refused == nil {
+	if _, refused := maintenances.Steer(m, api.SteerResume, o.page.Time); refused == nil {
 		r.Ways = append(r.Ways, wayOn{api.SteerResume, "Go on with " + hosts + "; no command runs a second time"})
 	}
 	if slices.ContainsFunc(failed, func(h api.MaintainedHost) bool { return h.Order != "" }) {

@@ -19,7 +19,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/views/viewstest"
+	"drover/testenv/viewstest"
 	workerapi "drover/worker/api"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/coordinator/maintain"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
+	"drover/coordinator/maintenances"
 )
 
 // matchingPlans returns all plans and maintenances that match the page's query.
@@ -27,7 +27,7 @@ func outermost(rows []api.PlanRow) []api.PlanRow {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(rows), func(r api.PlanRow) bool {
-		return r.Kind == api.KindPlan && isMaintenance[maintain.OwnerOf(r.Name)]
+		return r.Kind == api.KindPlan && isMaintenance[maintenances.OwnerOf(r.Name)]
 	})
 }
 
@@ -68,7 +68,7 @@ func readPlan(ctx context.Context, c api.Calls, p *page) (any, error) {
 	all, err := matchingPlans(ctx, c, p)
 	row, isListed := rowOf(p, api.KindPlan, all)
 	if !isListed {
-		row = overview.PlanRow(plan)
+		row = health.PlanRow(plan)
 	}
 	p.Buttons = planButtons(p, row)
 	rank := func(r api.PlanResult) int {
@@ -85,7 +85,7 @@ func planButtons(p *page, row api.PlanRow) []button {
 		return p.Offer(api.KindPlan, row.Name, "resume", "cancel")
 	case row.Ended.IsZero():
 		return p.Offer(api.KindPlan, row.Name, "pause", "cancel")
-	case len(row.Drains) != 1 || maintain.OwnerOf(row.Name) != "":
+	case len(row.Drains) != 1 || maintenances.OwnerOf(row.Name) != "":
 		return nil
 	case row.State == api.PlanDone:
 		return p.Offer(api.KindHost, row.Drains[0], "return")
@@ -107,7 +107,7 @@ func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
 	all, err := matchingPlans(ctx, c, p)
 	row, isListed := rowOf(p, api.KindMaintenance, all)
 	if !isListed {
-		row = overview.MaintenanceRow(m, p.Time)
+		row = health.MaintenanceRow(m, p.Time)
 	}
 	switch row.State {
 	case api.PlanRunning:
@@ -120,7 +120,7 @@ func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
 			p.Buttons = append(p.Buttons, button{b.Path + "?like=" + p.Name, "Plan anew"})
 		}
 	}
-	plans := slices.DeleteFunc(slices.Clone(all), func(r api.PlanRow) bool { return maintain.OwnerOf(r.Name) != p.Name || r.Items == 0 })
+	plans := slices.DeleteFunc(slices.Clone(all), func(r api.PlanRow) bool { return maintenances.OwnerOf(r.Name) != p.Name || r.Items == 0 })
 	hosts := planDetail[api.MaintainedHost]{row, window(p, m.Hosts), len(m.Hosts), first(20, m.Warnings)}
 	return maintenanceDetail{hosts, m.Spec, first(20, plans)}, err
 }

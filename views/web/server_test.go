@@ -18,7 +18,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/views/viewstest"
+	"drover/testenv/viewstest"
 	workerapi "drover/worker/api"
 )
 

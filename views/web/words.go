@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
@@ -118,7 +118,7 @@ func tone(state any) string {
 
 // reasonTone colours a reason as drover health would rate it.
 func reasonTone(r reason.Reason) string {
-	if s := overview.SeverityOf(r, time.Now()); s != api.HealthOK {
+	if s := health.SeverityOf(r, time.Now()); s != api.HealthOK {
 		return tone(s)
 	}
 	return "busy"

@@ -216,7 +216,7 @@ type File struct {
 	Append  bool   `json:"append,omitempty"` // open for writing, or mapped shared and writable
 	// Grows is true if the file is only appended to.
 	Grows bool `json:"grows,omitempty"`
-	// Digest is the content digest (worker/internal/doctor/digest) of a regular file without a build-id. Unread is how many
+	// Digest is the content digest (worker/doctor) of a regular file without a build-id. Unread is how many
 	// bytes remain to be hashed. Both are empty if the file could not be read.
 	Digest string `json:"digest,omitempty"`
 	Unread int64  `json:"unread,omitempty"`

@@ -3,7 +3,7 @@ package api
 import "time"
 
 // PauseStep is something that a host did while a moving tree was paused: the dump, the restore, or one of the hooks around
-// them. worker/internal/hooks explains the names, which may differ between releases.
+// them. worker/hooks explains the names, which may differ between releases.
 type PauseStep struct {
 	Name string        `json:"name"`
 	Took time.Duration `json:"took_ns"`

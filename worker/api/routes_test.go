@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/internal/model/workload"
-	"drover/internal/rpc/call/calltest"
+	"drover/testenv/calltest"
 )
 
 var validSpec = workload.Spec{Name: "web", Kind: workload.Run, Command: []string{"true"}}

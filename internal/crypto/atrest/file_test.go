@@ -17,7 +17,7 @@ import (
 
 	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 func newKey(t testing.TB) *Key {

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/errs"
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 )
 
 func authority(t testing.TB) *Authority {

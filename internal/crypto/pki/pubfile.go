@@ -10,13 +10,13 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/internal/errs"
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 // ImportPublicKey reads a public key as people save it: in authorized_keys form, also if a mail program has wrapped
 // it, in the form of RFC 4716 that PuTTY writes, or as PEM. Its errors never quote the content, which may be secret.
 func ImportPublicKey(content []byte) (ssh.PublicKey, error) {
-	text, ok := textfile.Decode(content)
+	text, ok := text.Decode(content)
 	if !ok { // the comment may be in any encoding
 		text = strings.ToValidUTF8(string(content), "?")
 	}

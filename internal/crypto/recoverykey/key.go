@@ -14,7 +14,7 @@ import (
 	"filippo.io/age"
 
 	"drover/internal/errs"
-	"drover/internal/textfile"
+	"drover/internal/text"
 )
 
 const (
@@ -73,7 +73,7 @@ func (k Key) Text() []byte {
 // Parse reads keys, one per line. It skips comments and blank lines, and tolerates the text encodings and line endings
 // of other systems, lower case and extra spaces. Its errors never repeat the text.
 func Parse(content []byte) (k Key, err error) {
-	text, ok := textfile.Decode(content)
+	text, ok := text.Decode(content)
 	if !ok {
 		return k, errs.New(errs.Invalid, "it is not text")
 	}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
 )
 
@@ -62,7 +62,7 @@ func identify(dir int, name string) (id file, regular bool) {
 // openFiles lists the descriptors that the processes have for each regular file.
 func openFiles(pids []int) map[file][]descriptor {
 	all := map[file][]descriptor{}
-	for d := range fdtable.NotConnections(pids...) {
+	for d := range bpf.NotConnections(pids...) {
 		if id, regular := identify(d.Dir, d.Name); regular {
 			all[id] = append(all[id], descriptor{d.Pid, d.FD})
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/kerneltypes"
+	"drover/internal/linux/bpf"
 	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -96,14 +96,14 @@ var loaded = sync.OnceValues(func() (*reader, error) {
 // offset in the file's private_data.
 func load() (_ *reader, err error) {
 	const fd, offset, scratch = asm.R6, asm.R7, -8
-	t := kerneltypes.NewKernelTypes()
+	t := bpf.NewKernelTypes()
 	r := &reader{eventfdFlags: t.Offset("eventfd_ctx", "flags"), memoryFlags: t.Offset("mm_struct", "flags")}
 	code := slices.Concat(
 		asm.Instructions{asm.LoadMem(fd, asm.R1, 0, asm.DWord), asm.LoadMem(offset, asm.R1, 8, asm.DWord), asm.FnGetCurrentTask.Call()},
 		t.Read(asm.R0, "task_struct", "files", scratch), t.Read(asm.R0, "files_struct", "fdt", scratch), t.Read(asm.R0, "fdtable", "fd", scratch),
-		asm.Instructions{asm.Mul.Imm(fd, 8), asm.Add.Reg(asm.R0, fd)}, kerneltypes.Load(asm.R0, 0, asm.DWord, scratch),
+		asm.Instructions{asm.Mul.Imm(fd, 8), asm.Add.Reg(asm.R0, fd)}, bpf.Load(asm.R0, 0, asm.DWord, scratch),
 		t.Read(asm.R0, "file", "private_data", scratch),
-		asm.Instructions{asm.Add.Reg(asm.R0, offset)}, kerneltypes.Load(asm.R0, 0, asm.Word, scratch),
+		asm.Instructions{asm.Add.Reg(asm.R0, offset)}, bpf.Load(asm.R0, 0, asm.Word, scratch),
 		asm.Instructions{asm.Return()})
 	if t.Err != nil {
 		return nil, t.Err

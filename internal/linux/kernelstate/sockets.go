@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/kerneltypes"
+	"drover/internal/linux/bpf"
 )
 
 // Socket is the state of an internet socket that getsockopt(2) does not return.
@@ -94,7 +94,7 @@ var socketReader = sync.OnceValues(func() (*sockets, error) {
 })
 
 func loadSockets() (_ *sockets, err error) {
-	t := kerneltypes.NewKernelTypes()
+	t := bpf.NewKernelTypes()
 	k := &sockets{
 		toInode: []int32{t.Offset("sock", "sk_socket"), t.Offset("socket", "file"), t.Offset("file", "f_inode"), t.Offset("inode", "i_ino")},
 		group:   t.Offset("sock", "sk_reuseport_cb"),
@@ -131,17 +131,17 @@ func loadSockets() (_ *sockets, err error) {
 
 // followProgram returns the program behind follow. Its arguments are the descriptor, the mask, and offsets up to a
 // negative one.
-func followProgram(t *kerneltypes.KernelTypes) asm.Instructions {
+func followProgram(t *bpf.KernelTypes) asm.Instructions {
 	const arguments, scratch = asm.R6, -8
 	code := slices.Concat(
 		asm.Instructions{asm.Mov.Reg(arguments, asm.R1), asm.FnGetCurrentTask.Call()},
 		t.Read(asm.R0, "task_struct", "files", scratch), t.Read(asm.R0, "files_struct", "fdt", scratch), t.Read(asm.R0, "fdtable", "fd", scratch),
 		asm.Instructions{asm.LoadMem(asm.R1, arguments, 0, asm.DWord), asm.Mul.Imm(asm.R1, 8), asm.Add.Reg(asm.R0, asm.R1)},
-		kerneltypes.Load(asm.R0, 0, asm.DWord, scratch),
+		bpf.Load(asm.R0, 0, asm.DWord, scratch),
 		t.Read(asm.R0, "file", "private_data", scratch), t.Read(asm.R0, "socket", "sk", scratch))
 	for step := range int16(mostSteps) {
 		code = append(code, asm.LoadMem(asm.R1, arguments, 16+8*step, asm.DWord), asm.JSLT.Imm(asm.R1, 0, "end"), asm.Add.Reg(asm.R0, asm.R1))
-		code = append(code, kerneltypes.Load(asm.R0, 0, asm.DWord, scratch)...)
+		code = append(code, bpf.Load(asm.R0, 0, asm.DWord, scratch)...)
 	}
 	return append(code,
 		asm.LoadMem(asm.R1, arguments, 8, asm.DWord).WithSymbol("end"), asm.And.Reg(asm.R0, asm.R1),

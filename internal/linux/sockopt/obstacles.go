@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 	"drover/internal/linux/kernelstate"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Only sockets of one owner can share a port with SO_REUSEPORT, and routing rules can match the owner. CRIU's sockets are

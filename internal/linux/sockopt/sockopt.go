@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/image"
+	"drover/engine/image"
 )
 
 // Options that CRIU neither dumps nor restores, by level. Some are newer than golang.org/x/sys.

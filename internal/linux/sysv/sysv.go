@@ -14,8 +14,6 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"drover/internal/linux/pgshm"
 )
 
 // Segment describes a segment (shmctl(2)).
@@ -28,7 +26,7 @@ type Segment struct {
 	GID     uint32 `json:"gid"`
 	Creator int    `json:"creator"` // a pid
 	// Guard is set if the segment is the one in which PostgreSQL records its data directory.
-	Guard *pgshm.postgresGuard `json:"guard,omitempty"`
+	Guard *postgresGuard `json:"guard,omitempty"`
 
 	Attached int   `json:"-"` // the number of its mappings in all processes
 	changed  int64 // shm_ctime: when it was created or last changed by IPC_SET, in Unix seconds

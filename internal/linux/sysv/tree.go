@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/pgshm"
 	"drover/internal/linux/proc"
 )
 
@@ -80,8 +79,8 @@ func (h *Held) readHeader() []uint32 {
 	defer f.Close()
 	var fs unix.Statfs_t
 	h.Huge = unix.Fstatfs(int(f.Fd()), &fs) == nil && uint32(fs.Type) == unix.HUGETLBFS_MAGIC
-	h.Guard = pgshm.GuardOf(f, h.pid)
-	return pgshm.PostgresHandles(f, h.Size)
+	h.Guard = GuardOf(f, h.pid)
+	return PostgresHandles(f, h.Size)
 }
 
 // madeByOneOf reports whether the segment's creator is among these processes, and not an earlier one with the same pid.

@@ -2,7 +2,7 @@
 // applies an answer. It is pure, and the simulator runs it.
 //
 // A host counts a lease from before it sent the request, and the leader from after it received it. So the lease ends on
-// the host first, however long a message takes. coordinator/failover is the leader's side, worker/internal/leases the host's.
+// the host first, however long a message takes. coordinator/recovery is the leader's side, worker/leases the host's.
 // promise.go has the renewals by other hosts, for when no leader answers.
 package lease
 

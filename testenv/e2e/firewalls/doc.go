@@ -5,5 +5,5 @@
 //
 // access_test.go checks that the same clients reach a workload after moves, boots and recoveries. Drawn rule sets need no cluster:
 //
-//	go test ./worker/internal/network/firewall -run SameClients -v -rapid.checks 1000
+//	go test ./worker/network/firewall -run SameClients -v -rapid.checks 1000
 package firewalls

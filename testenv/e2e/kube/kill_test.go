@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/model/migration"
-	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/kubelab"
-	"drover/worker/session/rules"
+	"drover/testenv/testseed"
+	"drover/worker/move/rules"
 )
 
 var killPoints = flag.String("points", "",

@@ -14,13 +14,13 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/linux/carry"
+	"drover/engine/conns"
 	"drover/internal/model/migration"
-	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/clients"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/testenv/testseed"
+	"drover/worker/move/rules"
 )
 
 var allParts = flag.Bool("all", false, "run all parts of TestPods; without it the seed chooses a few")
@@ -126,7 +126,7 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 		dialRedis(t, s.Alpha, "10.96.0.51").counts(t, "source"), dialRedis(t, s.Beta, "10.96.0.51").counts(t, "target"),
 		dialRedis(t, s.lab.Control, s.pod(t, "cache").Status.PodIP).counts(t, "outside"),
 	}
-	idle, err := clients.Connect(t.Context(), s.Alpha.Host, "10.96.0.51:6379", clients.Redis, carry.Least+8)
+	idle, err := clients.Connect(t.Context(), s.Alpha.Host, "10.96.0.51:6379", clients.Redis, conns.Least+8)
 	fixture.Check(t, err)
 	defer idle.Close()
 	s.soon(t, "kubectl logs user | grep -x 3")
@@ -145,7 +145,7 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 	_, err = idle.Check()
 	fixture.Check(t, err)
 	if !slices.ContainsFunc(fixture.Read(t, s.Cluster, fixture.Of((*client.Client).Migrations, "")), func(m api.Migration) bool {
-		return m.Phase == migration.Done && m.Progress.Carried >= carry.Least
+		return m.Phase == migration.Done && m.Progress.Carried >= conns.Least
 	}) {
 		t.Error("no move has carried the idle connections")
 	}

@@ -10,7 +10,7 @@ import (
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/kubelab"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // recreateWaits changes a Deployment that must never have two pods during a move. Its program ignores SIGTERM.

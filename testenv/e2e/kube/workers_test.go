@@ -21,7 +21,7 @@ import (
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/kubelab"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // TestWorkersCarryPods takes the controller's place, so that it can choose each hop's volumes and probation.

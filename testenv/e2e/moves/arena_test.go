@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/linux/carry"
-	"drover/internal/linux/plain"
+	"drover/engine/conns"
+	"drover/engine/tasks"
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"
@@ -30,7 +30,7 @@ type arena struct {
 }
 
 // pair is the tree that is struck where its size does not matter. drover carries its threads, forks and idle connections.
-var pair = shape{processes: 2, forks: 2, threads: plain.Least/2 + 2, pages: 16, rest: 200 * time.Millisecond, idle: carry.Least + 8}
+var pair = shape{processes: 2, forks: 2, threads: tasks.Least/2 + 2, pages: 16, rest: 200 * time.Millisecond, idle: conns.Least + 8}
 
 // newArena makes an arena with a tree of that shape on alpha.
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {

@@ -19,7 +19,7 @@ import (
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/witness"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/witness"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 var (

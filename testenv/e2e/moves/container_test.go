@@ -14,7 +14,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // containerPoint is a process that is killed in the move of a container, before an op of one of the two hosts.

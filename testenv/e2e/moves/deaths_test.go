@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // Moments of a move, exactly: a session stands still there, but for the first, which lasts until it is over.

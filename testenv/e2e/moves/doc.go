@@ -15,8 +15,8 @@
 // bandwidth limit. A full disk is a file size limit and a full tmpfs. Memory exhaustion is a full memory cgroup.
 // `make soak JOB=chaos-network` goes through the kill points with the tree in a cluster network.
 //
-// The tree has plain threads and forks ([drover/internal/linux/plain]) and quiet connections
-// ([drover/internal/linux/carry]). The forks count each beat.
+// The tree has plain threads and forks ([drover/engine/tasks]) and quiet connections
+// ([drover/engine/conns]). The forks count each beat.
 //
 // testenv/witness receives the trees' heartbeats independently of drover. It fails the test on a beat from the wrong
 // host, from two hosts at once, or with a counter or clock that goes backwards. For PostgreSQL trees, every

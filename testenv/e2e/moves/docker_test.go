@@ -11,7 +11,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // dockerPoint is a process that is killed in the move of a container of docker. ends says that this ends the program

@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // heavy is a tree whose memory takes a while to fill in.

@@ -12,10 +12,10 @@ import (
 	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
-// haltsDir is where a worker that is built with the tag halts looks for pipes; see worker/internal/session/halt.go.
+// haltsDir is where a worker that is built with the tag halts looks for pipes; see worker/move/halt.go.
 const haltsDir = "/run/drover-halts"
 
 // halt is a step boundary at which a session stands still until the test lets it go.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testseed"
 	"drover/testenv/built"
+	"drover/testenv/testseed"
 )
 
 var (
@@ -29,7 +29,7 @@ var (
 	update      = flag.Bool("update", false, "write the golden trace instead of comparing with it")
 )
 
-// haltingDrover returns a drover that stops at kill points; see worker/internal/session/halt.go.
+// haltingDrover returns a drover that stops at kill points; see worker/move/halt.go.
 func haltingDrover(t testing.TB) string {
 	t.Helper()
 	program, err := built.Program(t.Context(), built.Drover, "halts")

@@ -9,7 +9,7 @@ import (
 	"drover/internal/model/reason"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // TestAWorkerComesBackWhileAKeeperIsStopped kills the worker of a host on which a keeper is stopped in the middle of a move. The one that takes its

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/internal/model/migration"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // boundary is a moment of a move: just before an op of one side's session, which stands still there, or within the time that it takes.

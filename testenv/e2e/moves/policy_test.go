@@ -16,7 +16,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // restless is a workload that rewrites all of its memory as fast as it can and says five times a second how much that was.
@@ -216,7 +216,7 @@ func restart(t *testing.T, m *cluster.Member) {
 }
 
 // Every move says what was expected of it and by how much that was off. By how much it is off here is this machine's load: how past moves
-// correct what is expected is held to figures by worker/internal/session's tests, and measured by make bench-report.
+// correct what is expected is held to figures by worker/move's tests, and measured by make bench-report.
 func TestEveryMoveSaysHowFarItsPredictionWasOff(t *testing.T) {
 	const moves = 6
 	g := newGround(t, cluster.Options{}).remember(t)

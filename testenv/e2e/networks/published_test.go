@@ -11,7 +11,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 func TestAnAdoptedServicePublishesItsPort(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // newSubnet returns a site whose workers and client are in 10.77.0.0/24 and fd77::/64.

@@ -12,7 +12,7 @@ import (
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // fickle serves two ports, and notes its starts. Files in /etc make it misbehave on one host: it leaves its second port

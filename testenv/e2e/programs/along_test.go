@@ -10,10 +10,10 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/ocitest"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/ocitest"
 )
 
 // obedient is a shell script that runs each line that is written to its /dev/shm/orders. It starts nothing by itself.

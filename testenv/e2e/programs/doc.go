@@ -10,5 +10,5 @@
 // 100 times.
 //
 // A drawn program has 16 forks that inherit its state, and the test fails unless drover clones them
-// (internal/linux/plain). With every other seed, its threads must be hidden from CRIU too.
+// (engine/tasks). With every other seed, its threads must be hidden from CRIU too.
 package programs

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/linux/plain"
+	"drover/engine/tasks"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
@@ -140,9 +140,9 @@ idle()
 `
 
 func oddForksStayWithCRIU(t *testing.T, s *fixture.Cluster) {
-	runUntilReady(t, s, "odd", "--", "python3", "-c", oddForks, fmt.Sprint(plain.Least))
+	runUntilReady(t, s, "odd", "--", "python3", "-c", oddForks, fmt.Sprint(tasks.Least))
 	p := s.Move(t, "odd", "beta").Progress
-	if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, "odd")); p.CarriedProcesses != plain.Least || cloned == 0 { // a restore takes each number of a pidfd for a pid
-		t.Errorf("%d forks were hidden and %d cloned, want %d hidden; CRIU has dumped the others: %s", p.CarriedProcesses, cloned, plain.Least, p.CRIUReason)
+	if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, "odd")); p.CarriedProcesses != tasks.Least || cloned == 0 { // a restore takes each number of a pidfd for a pid
+		t.Errorf("%d forks were hidden and %d cloned, want %d hidden; CRIU has dumped the others: %s", p.CarriedProcesses, cloned, tasks.Least, p.CRIUReason)
 	}
 }

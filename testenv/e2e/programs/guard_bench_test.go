@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 )
 
 // BenchmarkRemovedDropIn measures how long a host that nginx has left could start it after `systemctl revert`: until the

@@ -156,7 +156,7 @@ var www = []string{"setpriv", "--reuid=33", "--regid=33", "--clear-groups"}
 // TestEachCapabilityOfTheLeastIsNeeded takes each away in turn and sees what fails: in CRIU itself, on a tree that is started outside of
 // drover, or in a worker.
 func TestEachCapabilityOfTheLeastIsNeeded(t *testing.T) {
-	shown := []string{"fsetid"} // `go test ./worker/internal/files/... -run SetGroupID` shows it: what fails is silent
+	shown := []string{"fsetid"} // `go test ./worker/files/... -run SetGroupID` shows it: what fails is silent
 	t.Run("by CRIU", func(t *testing.T) {
 		alpha := hosttest.Bed(t, "alpha").Hosts()[0]
 		fixture.Check(t, alpha.Install(program(t, "needy"), "/usr/local/bin/needy"))

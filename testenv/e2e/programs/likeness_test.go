@@ -13,14 +13,14 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/linux/plain"
+	"drover/engine/tasks"
 	"drover/internal/model/workload"
-	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/likeness"
+	"drover/testenv/testseed"
 )
 
 var (
@@ -62,12 +62,12 @@ func TestACopyIsLikeItsSource(t *testing.T) {
 	for _, seed := range testseed.Part(t, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			name := fmt.Sprint("sundry-", seed)
-			runSundry(t, s, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed), "-forks", fmt.Sprint(plain.Least))
+			runSundry(t, s, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed), "-forks", fmt.Sprint(tasks.Least))
 			was, m := movesAlike(t, s, name, s.Alpha, s.Beta)
 			p := m.Progress
 			t.Logf("%d threads and %d forks were hidden; CRIU has dumped %s", p.CarriedThreads, p.CarriedProcesses, p.CRIUReason)
-			if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, name)); p.CarriedProcesses != plain.Least || cloned < plain.Least {
-				t.Errorf("%d tasks were cloned, want all %d forks hidden and cloned", cloned, plain.Least)
+			if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, name)); p.CarriedProcesses != tasks.Least || cloned < tasks.Least {
+				t.Errorf("%d tasks were cloned, want all %d forks hidden and cloned", cloned, tasks.Least)
 			}
 			if seed != 0 && seed%2 == 0 && p.CarriedThreads == 0 {
 				t.Error("no thread was hidden")

@@ -19,11 +19,11 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
+	"drover/engine/tasks"
 	"drover/internal/errs"
-	"drover/internal/linux/plain"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/testenv/cluster"
@@ -139,7 +139,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	server.does(`[accept(i, "path") for i in range(100)], accept("half", "abstract"), accept("packet", "packets"), held[3].setsockopt(SOL_SOCKET, SO_PASSCRED, 1)`)
 	client.does(`held[1].setblocking(False), held[2].setsockopt(SOL_SOCKET, SO_RCVTIMEO, struct.pack("2q", 7, 0)), held[2].setsockopt(SOL_SOCKET, SO_SNDBUF, 9000)`)
 	client.does(`keep("poll", select.epoll()), held["poll"].register(held[4], select.EPOLLIN), keep("map", mmap.mmap(os.open("/uploads/map", os.O_RDWR), 0))`)
-	server.does(fmt.Sprintf(`[fork(4 + i) for i in range(%d)]`, plain.Least))
+	server.does(fmt.Sprintf(`[fork(4 + i) for i in range(%d)]`, tasks.Least))
 	const states = `[state(name) for name in (0, 1, 2, 3, "half", "packet")]`
 	was := map[memberAt]string{server: server.ask(states), client: client.ask(states)}
 	if !strings.Contains(was[server], "(33, 33)") {
@@ -189,7 +189,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	for range 1 + *setMoves/2 {
 		m := s.Move(t, "server", "beta", "--reset-connections")
 		t.Log("blackout", m.Blackout)
-		if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, "server")); m.Progress.CarriedProcesses != plain.Least || cloned < plain.Least {
+		if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, "server")); m.Progress.CarriedProcesses != tasks.Least || cloned < tasks.Least {
 			t.Errorf("%d forks were hidden and %d tasks cloned; CRIU has dumped the others: %s", m.Progress.CarriedProcesses, cloned, m.Progress.CRIUReason)
 		}
 		awaitSettled(t, s, "client")

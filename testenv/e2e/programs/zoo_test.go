@@ -13,11 +13,11 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
-	"drover/internal/testseed"
 	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 )
 
 var (

@@ -16,11 +16,11 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/internal/testseed"
 	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 	"drover/testenv/witness"
 )
 

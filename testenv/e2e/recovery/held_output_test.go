@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/engine/conns"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
 	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -61,7 +61,7 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 		})
 		f.Do(t, "drill", name, "--command", "redis-cli ping") // which closes the point's connections
 	}
-	idle, err := crowds.Connect(t.Context(), f.Client, redisAt, crowds.Redis, carry.Least+8) // so that the points hide them from CRIU
+	idle, err := crowds.Connect(t.Context(), f.Client, redisAt, crowds.Redis, conns.Least+8) // so that the points hide them from CRIU
 	fixture.Check(t, err)
 	defer idle.Close()
 	clients := f.count(t, 8)

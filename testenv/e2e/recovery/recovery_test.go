@@ -20,10 +20,10 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
-	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 	"drover/testenv/witness"
 )
 

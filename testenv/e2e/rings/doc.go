@@ -1,3 +1,3 @@
 // Package rings tests that a program which checks its io_uring notices no move, checkpoint or recovery. See
-// [drover/internal/linux/iouring].
+// [drover/engine/iouring].
 package rings

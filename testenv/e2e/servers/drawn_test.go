@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/testseed"
 )
 
 var drawnData = flag.Int("data", 40, "how many pieces of data TestAProgramFindsDrawnData draws")

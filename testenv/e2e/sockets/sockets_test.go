@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"drover/engine/conns"
 	"drover/internal/errs"
-	"drover/internal/linux/carry"
 	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -51,7 +51,7 @@ func TestAServersSocketsStayAsTheyWere(t *testing.T) {
 	c.Move(t, "server", "beta")
 	check(s, c.Beta, "after a move by CRIU")
 
-	for range carry.Least {
+	for range conns.Least {
 		dial(t, c).expect(t, "1", "1")
 	}
 	m := c.Move(t, "server", "alpha")

@@ -18,7 +18,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 // run is one program on its way through the disturbances.
@@ -103,7 +103,7 @@ func (r *run) refused(t *testing.T, said string) {
 }
 
 // rollBack aborts a move as late as possible: the source is dumped, and the target has rebuilt it. The target waits at a
-// kill point meanwhile; see worker/internal/session/halt.go.
+// kill point meanwhile; see worker/move/halt.go.
 func (r *run) rollBack(t *testing.T) {
 	t.Helper()
 	at := r.tree.other.Path("/run/drover-halts/" + string(migration.Target) + "." + rules.WriteHeld.String())

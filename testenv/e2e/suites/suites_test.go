@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/rootfs"
+	"drover/testenv/testseed"
 )
 
 var (

@@ -7,7 +7,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/protocol"
-	"drover/internal/releases"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -32,7 +31,7 @@ func upgradeFromOlder(t *testing.T, index int) {
 	holdOutput(false) // as the changelog says: no points are taken meanwhile
 	s.upgrade(t, s.Coordinators[0])
 	s.awaitLevel(t, protocol.Previous)
-	named := "host alpha runs drover " + releases.EarlierReleases[index].Number
+	named := "host alpha runs drover " + protocol.EarlierReleases[index].Number
 	s.each(t, "be refused", func(t *testing.T, v *service) {
 		s.Refuses(t, errs.Unavailable, []string{named}, "migrate", v.members[0], "--to", "beta")
 	})

@@ -11,8 +11,8 @@ import (
 	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/viewstest"
 	"drover/views"
-	"drover/views/viewstest"
 	"drover/views/web"
 )
 

@@ -17,9 +17,9 @@ import (
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/viewstest"
 	"drover/views"
 	"drover/views/metrics"
-	"drover/views/viewstest"
 )
 
 type prometheus struct {

@@ -11,8 +11,8 @@ import (
 	"os"
 
 	"drover/internal/errs"
-	"drover/worker/journal"
-	"drover/worker/session/rules"
+	"drover/worker/move/journal"
+	"drover/worker/move/rules"
 )
 
 func main() {

@@ -21,7 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"drover/internal/errs"
-	"drover/internal/releases"
+	"drover/internal/protocol"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/release"
@@ -45,7 +45,7 @@ func main() {
 // keeper makes the archives of one release.
 type keeper struct {
 	*cluster.Cluster
-	release  releases.Release
+	release  protocol.Release
 	commit   string
 	drover   string // the release's
 	contents string // testenv/release/contents with the release's code
@@ -66,8 +66,8 @@ func run(ctx context.Context, args []string) (err error) {
 	}
 	k := keeper{commit: commit, dir: filepath.Join(root, "testenv/release/kept/testdata", commit[:7])}
 	var numbered bool
-	if k.release, numbered = releases.ReleaseAt(commit); !numbered {
-		return errs.New(errs.Invalid, "release %.7s has no number", commit).WithNext("add it to Earlier in internal/releases")
+	if k.release, numbered = protocol.ReleaseAt(commit); !numbered {
+		return errs.New(errs.Invalid, "release %.7s has no number", commit).WithNext("add it to Earlier in internal/protocol")
 	}
 	if k.drover, err = release.Build(ctx, commit, release.Drover); err != nil {
 		return err

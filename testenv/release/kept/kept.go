@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"drover/internal/releases"
+	"drover/internal/protocol"
 	"drover/testenv/release"
 )
 
@@ -62,7 +62,7 @@ func StepOf(index uint64, record []byte) Step {
 
 // numbered returns the index of a release in release.Commits, or -1.
 func numbered(number string) int {
-	return slices.IndexFunc(releases.EarlierReleases, func(r releases.Release) bool { return r.Number == number })
+	return slices.IndexFunc(protocol.EarlierReleases, func(r protocol.Release) bool { return r.Number == number })
 }
 
 // JSON decodes a file of an unpacked archive.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/releases"
+	"drover/internal/protocol"
 	"drover/testenv/release"
 )
 
@@ -126,7 +126,7 @@ func written(t *testing.T, at int) map[string][]int {
 			data = name
 		}
 		number := strings.TrimSpace(cells[4])
-		if number == "no release" || number >= releases.CurrentRelease || slices.Contains(unkept, data) {
+		if number == "no release" || number >= protocol.CurrentRelease || slices.Contains(unkept, data) {
 			continue
 		}
 		came := numbered(number)

@@ -3,8 +3,8 @@ package leasesim
 import (
 	"time"
 
-	"drover/coordinator/life"
 	"drover/coordinator/record"
+	"drover/coordinator/services"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -109,10 +109,10 @@ func (h *host) enforce() {
 func (h *host) heartbeat(to *leader) {
 	switch w := to.sees; {
 	case !h.w.calm && h.w.IntN(2) == 0:
-	case h.tree.State == workload.Running && life.Outlived(w, record.Migration{}, h.name, h.tree):
+	case h.tree.State == workload.Running && services.Outlived(w, record.Migration{}, h.name, h.tree):
 		h.tree.State = workload.Fenced
 		h.retire()
-	case h.tree.End != nil && !h.retired && life.Outlived(w, record.Migration{}, h.name, h.tree):
+	case h.tree.End != nil && !h.retired && services.Outlived(w, record.Migration{}, h.name, h.tree):
 		if h.tree.Restartable {
 			h.w.note(h.name, "disarmed when it is back")
 		}
@@ -124,9 +124,9 @@ func (h *host) heartbeat(to *leader) {
 		} else {
 			h.start(w.Epoch)
 		}
-		_ = h.w.apply(life.Settled(w, h.tree))
+		_ = h.w.apply(services.Settled(w, h.tree))
 	case w.Owner == h.name:
-		if news := life.News(w, h.tree, h.w.wall.Add(h.w.now)); news != nil {
+		if news := services.News(w, h.tree, h.w.wall.Add(h.w.now)); news != nil {
 			_ = h.w.apply(news)
 		}
 		h.asks(w)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"drover/coordinator/failover"
 	"drover/coordinator/record"
+	"drover/coordinator/recovery"
 	"drover/internal/model/lease"
 )
 
@@ -16,7 +16,7 @@ type leader struct {
 	rate   int
 	clock  time.Time // monotonic: it stops while the machine is suspended
 	asleep time.Duration
-	table  *failover.LeaseTable
+	table  *recovery.LeaseTable
 	sees   record.Workload
 	busy   bool // with a recovery
 }
@@ -25,7 +25,7 @@ type leader struct {
 func (w *world) elect() {
 	l := &leader{w: w, term: max(w.terms[0], w.terms[1]) + 1, rate: w.rate(), sees: w.workload()}
 	l.clock = time.Unix(w.Int64N(1e9), 0)
-	l.table = failover.NewLeaseTable(l.term, l.clock.Add(step)) // it ticks once more in this step
+	l.table = recovery.NewLeaseTable(l.term, l.clock.Add(step)) // it ticks once more in this step
 	absent := w.IntN(3)
 	w.terms[(absent+1)%3], w.terms[(absent+2)%3] = l.term, l.term
 	w.leaders = append(w.leaders, l)
@@ -47,7 +47,7 @@ func (l *leader) hear(h *host, c lease.Claim, reply func(lease.Answer)) {
 		if a.ID != 0 {
 			a.Fallback = l.table.Fallback(*l.sees.Lease, w.record.Hosts)
 			appointment := l.table.Appointment(l.sees, c, w.pointHostsBut(h.name))
-			if change := cmp.Or(appointment, failover.LeaseConfirmation(l.sees, c, h.watchdog)); change != nil {
+			if change := cmp.Or(appointment, recovery.LeaseConfirmation(l.sees, c, h.watchdog)); change != nil {
 				w.later(4, func() { _ = w.apply(change) })
 			}
 		}
@@ -64,7 +64,7 @@ func (l *leader) tick() {
 		return
 	}
 	expiry := l.table.Revoke(l.sees, l.clock)
-	if expiry == nil && (l.sees.Life != record.Lost || failover.AwaitsBoot(l.sees, w.wall.Add(w.now))) {
+	if expiry == nil && (l.sees.Life != record.Lost || recovery.AwaitsBoot(l.sees, w.wall.Add(w.now))) {
 		return
 	}
 	to := w.hosts[w.IntN(len(w.hosts))]

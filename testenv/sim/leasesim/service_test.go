@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/coordinator/life"
-	"drover/coordinator/protect"
+	"drover/coordinator/protection"
 	"drover/coordinator/record"
+	"drover/coordinator/services"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
@@ -159,7 +159,7 @@ func (w *world) relinquishes(sees record.Workload) bool {
 	switch {
 	case !w.isService():
 	case !h.talks():
-		if _, err := protect.ProofOf(sees, true, ""); err != nil {
+		if _, err := protection.ProofOf(sees, true, ""); err != nil {
 			w.note(h.name, "armed and silent")
 			return false
 		}
@@ -175,7 +175,7 @@ func (w *world) relinquishes(sees record.Workload) bool {
 
 // asks has the leader start what a host asks for after its boot. The proposal competes with a recovery.
 func (h *host) asks(sees record.Workload) {
-	if !life.MayStart(sees, h.tree) {
+	if !services.MayStart(sees, h.tree) {
 		return
 	}
 	h.w.later(2, func() {

@@ -1,6 +1,6 @@
 // Package setsim moves a set of three workloads on a model of two hosts. In some schedules members move cold.
 //
-// Production's code decides: record.State.Apply, drive.Next, and the verdicts' programs of worker/session/rules, one
+// Production's code decides: record.State.Apply, moves.Next, and the verdicts' programs of worker/move/rules, one
 // operation at a time. The rest is a model: messages that are lost, late or repeated, leaders that change, sessions that
 // fail, trees that die, hosts that fall silent or reboot, and an operator who aborts. A schedule follows from its seed.
 //

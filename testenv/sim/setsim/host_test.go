@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"drover/coordinator/drive"
+	"drover/coordinator/moves"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/session/rules"
+	"drover/worker/move/rules"
 )
 
 type host struct {
@@ -57,25 +57,25 @@ func (w *world) report(p *part) reply {
 func (w *world) silent(role migration.Role) bool { return w.now.Before(w.hosts[role].silentUntil) }
 
 // called is the arrival of a driver's call.
-func (w *world) called(m *member, a drive.Action, answer func(reply)) {
+func (w *world) called(m *member, a moves.Action, answer func(reply)) {
 	p := m.parts[a.Role]
-	if a.Do == drive.Open && p.session == nil && !w.state.Migrations[m.id].Phase.Decided() && w.hosts[a.Role].boot == 0 {
+	if a.Do == moves.Open && p.session == nil && !w.state.Migrations[m.id].Phase.Decided() && w.hosts[a.Role].boot == 0 {
 		at := w.state.Migrations[m.id]
-		s := rules.New(workerapi.OpenRequest{Migration: m.id, Role: a.Role, Epoch: a.Epoch, Options: at.Options, Restarting: drive.Restarting(w.state, at)})
+		s := rules.New(workerapi.OpenRequest{Migration: m.id, Role: a.Role, Epoch: a.Epoch, Options: at.Options, Restarting: moves.Restarting(w.state, at)})
 		p.session = &s
 	}
 	switch {
 	case p.session == nil:
 		answer(reply{err: errs.New(errs.NotFound, "no such session")})
-	case a.Do == drive.CutOver:
+	case a.Do == moves.CutOver:
 		err := p.session.CutOver(a.Epoch)
 		p.granted = p.granted || err == nil
 		answer(reply{err: err})
-	case a.Do == drive.Decide:
+	case a.Do == moves.Decide:
 		p.parted = len(w.state.Migrations[m.id].With) == 0
 		program, err := p.session.Decide(a.Verdict, a.Epoch)
 		w.begin(p, program, a.Verdict, err, answer)
-	case a.Do == drive.Confirm:
+	case a.Do == moves.Confirm:
 		program, err := p.session.Confirm(a.Epoch)
 		w.begin(p, program, migration.Commit, err, answer)
 	default:

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/coordinator/drive"
+	"drover/coordinator/moves"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -46,7 +46,7 @@ type world struct {
 type member struct {
 	name   string
 	id     migration.ID
-	view   *drive.View
+	view   *moves.View
 	parts  map[migration.Role]*part
 	busy   map[string]bool // the driver's slots
 	killed bool            // its tree on the target
@@ -67,7 +67,7 @@ func TestWhateverGoesWrongAllOfASetMoveOrNone(t *testing.T) {
 			t.Fatalf("seed %d: %v\n%s", *firstSeed+i, w.broken, strings.Join(w.trace, "\n"))
 		}
 		ends[end]++
-		if len(drive.Restarting(w.state, w.state.Migrations["web"])) > 0 {
+		if len(moves.Restarting(w.state, w.state.Migrations["web"])) > 0 {
 			ends["mixed "+end]++
 		}
 	}
@@ -195,7 +195,7 @@ func (w *world) strike() {
 // newLeader starts all drivers anew. What the old ones have sent may still arrive.
 func (w *world) newLeader() {
 	for _, m := range w.members {
-		m.view, m.busy = &drive.View{}, map[string]bool{}
+		m.view, m.busy = &moves.View{}, map[string]bool{}
 	}
 }
 
@@ -203,12 +203,12 @@ func (w *world) newLeader() {
 func (w *world) drive(m *member) {
 	view, busy := m.view, m.busy
 	view.Refresh(w.state, m.id, w.bootOf, w.now)
-	for _, a := range drive.Next(*view) {
-		if a.Do == drive.Wake || busy[a.Slot()] {
+	for _, a := range moves.Next(*view) {
+		if a.Do == moves.Wake || busy[a.Slot()] {
 			continue
 		}
 		busy[a.Slot()], a.At = true, w.now
-		if a.Do == drive.Record {
+		if a.Do == moves.Record {
 			free := func() { busy[a.Slot()] = false }
 			w.net = append(w.net, message{func() { _ = w.propose(a.Change); free() }, free}) // the record refuses a stale one
 			continue

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/linux/mmwatch"
+	"drover/engine/track"
 	"drover/testenv/vm"
 )
 
@@ -32,7 +32,7 @@ func serve() error {
 		return err
 	}
 	if os.Getenv(vm.BareEnv) != "true" {
-		if err := mmwatch.MMAnchor(); err != nil {
+		if err := track.MMAnchor(); err != nil {
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ var operators = []Event{
 	event(Verb, "maintenance resume", 4, "MAINTENANCE {|--skip|--again}"),
 	event(Verb, "network add", 3, "spare 10.66.0.0/24 {|--announce table}", "spare 10.88.0.0/16"), // podman's range
 	event(Verb, "network encryption", 2, "{on|on|off}"),
-	event(Verb, "rm network/spare", 3, ""),
+	event(Verb, "rm worker/network/address", 3, ""),
 	event(Procedure, "ok-to-stop", 6, "$H {drained|drained|cordoned}"),
 	event(Verb, "plan cancel", 4, "PLAN"),
 	event(Verb, "plan limit", 4, "{1|none}"),

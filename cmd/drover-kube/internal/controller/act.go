@@ -11,8 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -22,58 +20,58 @@ import (
 type notes = map[string]any
 
 // act carries out a step.
-func (h hop) act(ctx context.Context, a decide.Action) error {
+func (h hop) act(ctx context.Context, a Action) error {
 	switch a.Kind {
-	case decide.Wait, decide.AskPerson:
+	case Wait, AskPerson:
 		h.wait(ctx, a)
 		return nil
-	case decide.NoteMove:
+	case NoteMove:
 		return h.noteMove(ctx, a)
-	case decide.Stay:
+	case Stay:
 		return h.stay(ctx, a)
-	case decide.Create:
+	case Create:
 		return h.create(ctx, a.Move)
-	case decide.NoteNew:
+	case NoteNew:
 		return h.Kube.Mark(ctx, h.New, pods.Marks(pods.Arriving, notes{pods.ArrivalNote: a.Arrival}))
-	case decide.Adopt:
+	case Adopt:
 		return h.adopt(ctx, a.Arrival)
-	case decide.Hold:
+	case Hold:
 		return h.Kube.SetConditions(ctx, h.Old, pods.Hold(h.Now))
-	case decide.Migrate:
+	case Migrate:
 		return h.migrate(ctx)
-	case decide.Withdraw:
+	case Withdraw:
 		return h.Kube.SetConditions(ctx, h.Old, pods.Withdraw(h.Old, h.Now))
-	case decide.Release:
+	case Release:
 		return release(ctx, h.drover, h.names...)
-	case decide.EvictOld:
+	case EvictOld:
 		return h.evict(ctx, a.Why)
-	case decide.LetGo:
+	case LetGo:
 		return errors.Join(h.letGo(ctx, h.Old), h.letGo(ctx, h.New))
 	}
 	return h.conclude(ctx, a)
 }
 
 // conclude carries out a step that follows a verdict.
-func (h hop) conclude(ctx context.Context, a decide.Action) error {
+func (h hop) conclude(ctx context.Context, a Action) error {
 	switch a.Kind {
-	case decide.Reinstate:
+	case Reinstate:
 		return h.Kube.SetConditions(ctx, h.Old, pods.Reinstate(h.Old, h.Now))
-	case decide.Open:
+	case Open:
 		return h.Kube.SetConditions(ctx, h.New, pods.Open(h.Now))
-	case decide.Arrive:
+	case Arrive:
 		if err := h.eachNewClaim(ctx, h.makeCurrent); err != nil {
 			return err
 		}
 		return h.Kube.Mark(ctx, h.New, pods.Arrived(a.Arrival))
-	case decide.Handover:
+	case Handover:
 		return h.handOver(ctx, a.Arrival)
-	case decide.Joined:
+	case Joined:
 		return h.Kube.Mark(ctx, h.New, pods.Marks(pods.Arriving, notes{pods.JoinsNote: nil}))
-	case decide.Report:
+	case Report:
 		return h.Kube.Mark(ctx, h.Old, pods.Handover(a.Move.Request, pods.Marks(pods.Leaving, notes{pods.MoveNote: a.Move})))
-	case decide.DropOld:
+	case DropOld:
 		return h.dropOld(ctx)
-	case decide.DropNew:
+	case DropNew:
 		if err := h.discardNewClaims(ctx, a.Occupied || wasOccupied(a.Why)); err != nil {
 			return err
 		}
@@ -83,11 +81,11 @@ func (h hop) conclude(ctx context.Context, a decide.Action) error {
 }
 
 // wait says why a hop waits, if it is for more than a moment. Other moves get its turn then.
-func (h hop) wait(ctx context.Context, a decide.Action) {
+func (h hop) wait(ctx context.Context, a Action) {
 	switch {
 	case a.Why == "":
 		return
-	case a.Kind == decide.AskPerson:
+	case a.Kind == AskPerson:
 		h.warn(ctx, h.pod(), "MoveNeedsAPerson", a.Why+"; see docs/kubernetes.md")
 	case a.Usual:
 		h.event(ctx, h.pod(), core.EventTypeNormal, "Waiting", a.Why)
@@ -98,7 +96,7 @@ func (h hop) wait(ctx context.Context, a decide.Action) {
 	wait.Sleep(ctx, time.Second)
 }
 
-func (h hop) noteMove(ctx context.Context, a decide.Action) error {
+func (h hop) noteMove(ctx context.Context, a Action) error {
 	if err := h.Kube.Mark(ctx, h.Old, pods.Marks(pods.Leaving, notes{pods.MoveNote: a.Move})); err != nil {
 		return err
 	}
@@ -116,12 +114,12 @@ func (h hop) noteMove(ctx context.Context, a decide.Action) error {
 	return nil
 }
 
-// finish ends a hop: one migration from a pod into its replacement. With decide.Continue, another hop follows.
-func (h hop) finish(ctx context.Context, a decide.Action) error {
+// finish ends a hop: one migration from a pod into its replacement. With Continue, another hop follows.
+func (h hop) finish(ctx context.Context, a Action) error {
 	if h.Record.Adopted {
 		h.failed(ctx, "release the containers of "+h.New.Name, release(ctx, h.drover, h.names...)) // sweep tries again
 	}
-	if a.Kind == decide.Continue {
+	if a.Kind == Continue {
 		return h.Kube.Mark(ctx, h.New, pods.Marks(pods.Leaving, notes{pods.MoveNote: a.Move, pods.ArrivalNote: nil, workload.PodAnnotation: nil}))
 	}
 	from := a.Arrival
@@ -150,7 +148,7 @@ func (h hop) dropOld(ctx context.Context) error {
 	a := pods.Read[pods.Arrival](h.New, pods.ArrivalNote)
 	if err := h.checkGuard(ctx, a); err != nil {
 		if h.Now.Sub(a.At) > sweepEvery { // the API server needs a moment to see the marks
-			h.wait(ctx, decide.Action{Why: err.Error()})
+			h.wait(ctx, Action{Why: err.Error()})
 		}
 		return err
 	}
@@ -180,7 +178,7 @@ func (h hop) handOver(ctx context.Context, a pods.Arrival) error {
 // the stopover needs a third node.
 func (h hop) createAnchor(ctx context.Context) error {
 	for _, ns := range []string{h.Old.Namespace, h.Namespace} {
-		switch err := h.Kube.Create(ctx, kapi.InNamespace(ns, "pods"), pods.NewAnchor(h.Old)); {
+		switch err := h.Kube.Create(ctx, InNamespace(ns, "pods"), pods.NewAnchor(h.Old)); {
 		case apierrors.IsAlreadyExists(err):
 			return nil
 		case !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err):
@@ -200,13 +198,13 @@ func (h hop) checkGuard(ctx context.Context, a pods.Arrival) error {
 	} else if other.Name == "" {
 		return nil
 	}
-	if err := h.Kube.Try(ctx, kapi.InNamespace(h.New.Namespace, "pods"), other); err == nil || !strings.Contains(err.Error(), "drover has reserved this") {
+	if err := h.Kube.Try(ctx, InNamespace(h.New.Namespace, "pods"), other); err == nil || !strings.Contains(err.Error(), "drover has reserved this") {
 		return errs.New(errs.Conflict, "the policy drover-guard does not reserve its place (%v): apply drover-kube's manifest", err)
 	}
 	return nil
 }
 
-func (h hop) stay(ctx context.Context, a decide.Action) error {
+func (h hop) stay(ctx context.Context, a Action) error {
 	m, what := pods.Read[pods.Move](h.Old, pods.MoveNote), "it cannot move live: "
 	cold := m.Evicted && pods.Setting(pods.LiveLabel, h.Old, h.ns) != "only" && a.Reason != pods.ByEnd
 	if cold {
@@ -224,7 +222,7 @@ func (h hop) stay(ctx context.Context, a decide.Action) error {
 // evict evicts a stopover as a drain would, which knows it by another name. It keeps its role until it has ended.
 func (h hop) evict(ctx context.Context, why string) error {
 	if err := h.Kube.Evict(ctx, h.Old); err != nil {
-		h.wait(ctx, decide.Action{Why: "it cannot move on, and its eviction is refused: " + err.Error()})
+		h.wait(ctx, Action{Why: "it cannot move on, and its eviction is refused: " + err.Error()})
 		return err
 	}
 	h.warn(ctx, h.Old, "NotMoved", "it is evicted as usual, because it cannot move live: "+why)
@@ -237,5 +235,5 @@ func (h hop) letGo(ctx context.Context, p *core.Pod) error {
 	if p == nil {
 		return nil
 	}
-	return kapi.ignoreMissing(h.Kube.Mark(ctx, p, pods.Marks("", nil)))
+	return ignoreMissing(h.Kube.Mark(ctx, p, pods.Marks("", nil)))
 }

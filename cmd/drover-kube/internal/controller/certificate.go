@@ -8,9 +8,6 @@ import (
 	"time"
 
 	core "k8s.io/api/core/v1"
-
-	"drover/cmd/drover-kube/internal/certs"
-	"drover/cmd/drover-kube/internal/kapi"
 )
 
 // name is the name of the controller's Service, Secret, Lease and webhook configuration.
@@ -19,19 +16,19 @@ const name = "drover-kube"
 // certificate returns the webhook's TLS certificate, once the Secret has it and the API server trusts it.
 func (c *Controller) certificate(ctx context.Context) (*tls.Certificate, error) {
 	const key = "certificates"
-	path := kapi.InNamespace(c.Namespace, "secrets", name)
-	secret, err := kapi.GetObject[core.Secret](ctx, c.Kube, path)
+	path := InNamespace(c.Namespace, "secrets", name)
+	secret, err := GetObject[core.Secret](ctx, c.Kube, path)
 	if err != nil {
 		return nil, err
 	}
-	var all []certs.certPair
+	var all []certPair
 	_ = json.Unmarshal(secret.Data[key], &all) // at first it has none
-	all, served, err := certs.renewedCerts(all, name+"."+c.Namespace+".svc", time.Now(), c.CertificateLife)
+	all, served, err := renewedCerts(all, name+"."+c.Namespace+".svc", time.Now(), c.CertificateLife)
 	if err != nil {
 		return nil, err
 	}
 	if text, _ := json.Marshal(all); !bytes.Equal(text, secret.Data[key]) { // bytes cannot fail
-		patch := kapi.Object{"metadata": kapi.Object{"resourceVersion": secret.ResourceVersion}, "data": kapi.Object{key: text}}
+		patch := Object{"metadata": Object{"resourceVersion": secret.ResourceVersion}, "data": Object{key: text}}
 		if err := c.Kube.Patch(ctx, path, patch); err != nil {
 			return nil, err
 		}
@@ -49,7 +46,7 @@ func (c *Controller) certificate(ctx context.Context) (*tls.Certificate, error) 
 // trust gives the API server the certificates by which it knows the webhook.
 func (c *Controller) trust(ctx context.Context, bundle []byte) error {
 	const path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/" + name
-	has, err := kapi.GetObject[struct {
+	has, err := GetObject[struct {
 		Webhooks []struct {
 			Name         string
 			ClientConfig struct{ CABundle []byte }
@@ -58,14 +55,14 @@ func (c *Controller) trust(ctx context.Context, bundle []byte) error {
 	if err != nil {
 		return err
 	}
-	var changes []kapi.Object
+	var changes []Object
 	for _, w := range has.Webhooks {
 		if !bytes.Equal(w.ClientConfig.CABundle, bundle) {
-			changes = append(changes, kapi.Object{"name": w.Name, "clientConfig": kapi.Object{"caBundle": bundle}})
+			changes = append(changes, Object{"name": w.Name, "clientConfig": Object{"caBundle": bundle}})
 		}
 	}
 	if len(changes) == 0 {
 		return nil
 	}
-	return c.Kube.Patch(ctx, path, kapi.Object{"webhooks": changes})
+	return c.Kube.Patch(ctx, path, Object{"webhooks": changes})
 }

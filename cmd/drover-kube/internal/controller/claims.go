@@ -11,22 +11,20 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"drover/cmd/drover-kube/internal/claims"
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/internal/errs"
 	"drover/internal/wait"
 )
 
-const volumesPath, claimsPath = "/api/v1/persistentvolumes", "/api/v1/" + kapi.Claims
+const volumesPath, claimsPath = "/api/v1/persistentvolumes", "/api/v1/" + Claims
 
 func (c *Controller) findClaim(ctx context.Context, namespace, name string) (*claims.Claim, error) {
-	return kapi.FindObject[claims.Claim](ctx, c.Kube, kapi.InNamespace(namespace, kapi.Claims, name))
+	return FindObject[claims.Claim](ctx, c.Kube, InNamespace(namespace, Claims, name))
 }
 
 // volumeOf returns the named volume if it is or was bound to the claim with that UID, and else nil.
 func (c *Controller) volumeOf(ctx context.Context, name string, claim types.UID) (v *core.PersistentVolume, err error) {
 	if name != "" {
-		v, err = kapi.FindObject[core.PersistentVolume](ctx, c.Kube, volumesPath+"/"+name)
+		v, err = FindObject[core.PersistentVolume](ctx, c.Kube, volumesPath+"/"+name)
 	}
 	if v == nil || v.Spec.ClaimRef == nil || v.Spec.ClaimRef.UID != claim {
 		return nil, err
@@ -40,7 +38,7 @@ func (c *Controller) changeVolume(ctx context.Context, name string, claim types.
 	if v == nil {
 		return err
 	}
-	return c.Kube.Patch(ctx, volumesPath+"/"+name, kapi.Object{"metadata": kapi.Object{"resourceVersion": v.ResourceVersion}, "spec": kapi.Object{field: value}})
+	return c.Kube.Patch(ctx, volumesPath+"/"+name, Object{"metadata": Object{"resourceVersion": v.ResourceVersion}, "spec": Object{field: value}})
 }
 
 const reclaimPolicy = "persistentVolumeReclaimPolicy"
@@ -51,7 +49,7 @@ func (c *Controller) retain(ctx context.Context, claim *claims.Claim) error {
 }
 
 func (c *Controller) podsIn(ctx context.Context, namespace string) ([]core.Pod, error) {
-	list, err := kapi.GetObject[core.PodList](ctx, c.Kube, kapi.InNamespace(namespace, "pods"))
+	list, err := GetObject[core.PodList](ctx, c.Kube, InNamespace(namespace, "pods"))
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +63,7 @@ func (c *Controller) claimEvent(ctx context.Context, claim *claims.Claim, kind, 
 // tendClaims takes the steps of claims.Family.Next until ctx ends.
 func (c *Controller) tendClaims(ctx context.Context) {
 	for warned := map[types.UID]bool{}; wait.Sleep(ctx, time.Second); {
-		list, err := kapi.GetObject[core.PersistentVolumeClaimList](ctx, c.Kube, claimsPath, "labelSelector", claims.Label)
+		list, err := GetObject[core.PersistentVolumeClaimList](ctx, c.Kube, claimsPath, "labelSelector", claims.Label)
 		if err != nil {
 			c.failed(ctx, "list the claims that move", err)
 			continue
@@ -94,7 +92,7 @@ func (c *Controller) tendClaims(ctx context.Context) {
 // tend takes one step for the claims that stand for the named one. An error of the kind Conflict may need a person.
 func (c *Controller) tend(ctx context.Context, name types.NamespacedName, marked []*claims.Claim) error {
 	f := claims.Family{Now: time.Now(), Marked: marked}
-	ns, err := kapi.GetObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+name.Namespace)
+	ns, err := GetObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+name.Namespace)
 	if err != nil {
 		return err
 	}
@@ -118,9 +116,9 @@ func (c *Controller) tend(ctx context.Context, name types.NamespacedName, marked
 	case claims.Retire:
 		return c.retire(ctx, step.Claim, f.Named)
 	case claims.Create:
-		return c.Kube.Create(ctx, kapi.InNamespace(name.Namespace, kapi.Claims), step.Claim)
+		return c.Kube.Create(ctx, InNamespace(name.Namespace, Claims), step.Claim)
 	case claims.Bind:
-		ref := kapi.Object{"name": step.Claim.Name, "uid": step.Claim.UID, "resourceVersion": nil}
+		ref := Object{"name": step.Claim.Name, "uid": step.Claim.UID, "resourceVersion": nil}
 		for _, holder := range marked {
 			err = errors.Join(err, c.changeVolume(ctx, step.Claim.Spec.VolumeName, holder.UID, "claimRef", ref))
 		}
@@ -138,11 +136,11 @@ func (c *Controller) discard(ctx context.Context, claim *claims.Claim) error {
 	if claim.DeletionTimestamp == nil {
 		return c.Kube.DeleteClaim(ctx, claim)
 	}
-	return kapi.ignoreMissing(c.Kube.Mark(ctx, claim, kapi.Object{"$deleteFromPrimitiveList/finalizers": []string{claims.InUse}}))
+	return ignoreMissing(c.Kube.Mark(ctx, claim, Object{"$deleteFromPrimitiveList/finalizers": []string{claims.InUse}}))
 }
 
 // abandon deletes a claim onto which no pod has moved. Its volume stays if the pod has run on it for a moment.
-func (c *Controller) abandon(ctx context.Context, claim *claims.Claim, r decide.Record) error {
+func (c *Controller) abandon(ctx context.Context, claim *claims.Claim, r Record) error {
 	if claim.DeletionTimestamp != nil || claims.StateOf(claim) == claims.Current {
 		return nil
 	}
@@ -168,11 +166,11 @@ func (c *Controller) resolve(ctx context.Context, claim *claims.Claim) error {
 		return err
 	}
 	switch r, _, err := recordOf(ctx, drover, []string{claims.NoteOf(claim).Workload}); {
-	case err != nil, r.State == decide.Moving, r.State == decide.Released:
+	case err != nil, r.State == Moving, r.State == Released:
 		return err
-	case r.State == decide.Done:
+	case r.State == Done:
 		return c.makeCurrent(ctx, claim)
-	case r.State == decide.RolledBack:
+	case r.State == RolledBack:
 		return c.abandon(ctx, claim, r)
 	}
 	return errs.New(errs.Conflict, "drover's record does not say whether claim %s has the data", claim.Name)

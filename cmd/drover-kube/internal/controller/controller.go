@@ -21,16 +21,13 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"drover/client"
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
-	"drover/cmd/drover-kube/internal/metrics"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/wait"
 )
 
 // Controller is one instance of drover-kube's controller.
 type Controller struct {
-	Kube   kapi.KubeClient
+	Kube   KubeClient
 	Drover *client.Finder
 	Log    *slog.Logger
 	// Namespace has its lease and its certificate, and name tells it from the other instances.
@@ -38,7 +35,7 @@ type Controller struct {
 	Listen          string        // of the webhook
 	Parallel        int           // how many pods move at once
 	CertificateLife time.Duration // of the webhook's
-	Metrics         *metrics.Metrics
+	Metrics         *Metrics
 
 	turns    turns
 	outage   outage
@@ -78,7 +75,7 @@ func (c *Controller) lead(ctx context.Context) {
 		c.mu.Lock()
 		busy := maps.Clone(c.busy) // before the list, which then has what the others' steps have changed
 		c.mu.Unlock()
-		list, err := kapi.GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel)
+		list, err := GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel)
 		if err != nil {
 			c.failed(ctx, "list the pods that move", err)
 			continue
@@ -102,9 +99,9 @@ func (c *Controller) rest(ctx context.Context) {
 }
 
 // hopsOf pairs the marked pods. The keys are the UIDs of the old pods.
-func hopsOf(marked []core.Pod) map[types.UID]*decide.View {
+func hopsOf(marked []core.Pod) map[types.UID]*View {
 	slices.SortFunc(marked, func(a, b core.Pod) int { return b.CreationTimestamp.Compare(a.CreationTimestamp.Time) })
-	hops, anchored := map[types.UID]*decide.View{}, map[string]bool{}
+	hops, anchored := map[types.UID]*View{}, map[string]bool{}
 	for _, p := range marked {
 		if pods.RoleOf(&p) == pods.Anchor && !pods.HasEnded(&p) {
 			anchored[pods.Key(&p)] = true
@@ -117,7 +114,7 @@ func hopsOf(marked []core.Pod) map[types.UID]*decide.View {
 			key = pods.Read[pods.Arrival](p, pods.ArrivalNote).Replaces
 		}
 		if hops[key] == nil {
-			hops[key] = &decide.View{Anchored: anchored[pods.Key(p)]}
+			hops[key] = &View{Anchored: anchored[pods.Key(p)]}
 		}
 		if arrives {
 			hops[key].New = p
@@ -178,7 +175,7 @@ func (c *Controller) failed(ctx context.Context, what string, err error) {
 }
 
 // step takes a hop one step further. urgent says that clients or an owner wait for the next one.
-func (c *Controller) step(ctx context.Context, v decide.View) (urgent bool, _ error) {
+func (c *Controller) step(ctx context.Context, v View) (urgent bool, _ error) {
 	switch {
 	case v.Old == nil:
 	case pods.RoleOf(v.Old) == pods.Examined:
@@ -192,10 +189,10 @@ func (c *Controller) step(ctx context.Context, v decide.View) (urgent bool, _ er
 	if err != nil {
 		return false, err
 	}
-	a := decide.next(h.View)
-	if a.Kind == decide.Wait && a.Why == "" && h.underWay.ID != "" {
+	a := next(h.View)
+	if a.Kind == Wait && a.Why == "" && h.underWay.ID != "" {
 		c.turns.force(h.pod()) // another instance may have begun it
 		return h.awaitChange(ctx), nil
 	}
-	return slices.Contains([]decide.Kind{decide.Migrate, decide.Withdraw, decide.Open, decide.Arrive, decide.DropOld}, a.Kind), h.act(ctx, a)
+	return slices.Contains([]Kind{Migrate, Withdraw, Open, Arrive, DropOld}, a.Kind), h.act(ctx, a)
 }

@@ -8,7 +8,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/wait"
 )
@@ -23,12 +22,12 @@ const labelSeenWithin = 10 * time.Second
 func (h hop) whileCopied(ctx context.Context, create func() error) error {
 	h.copying.Lock()
 	defer h.copying.Unlock()
-	left, err := kapi.GetObject[core.PodList](ctx, h.Kube, kapi.InNamespace(h.Old.Namespace, "pods"), "labelSelector", pods.CopiedLabel)
+	left, err := GetObject[core.PodList](ctx, h.Kube, InNamespace(h.Old.Namespace, "pods"), "labelSelector", pods.CopiedLabel)
 	if err != nil {
 		return err
 	}
 	for _, p := range left.Items { // an earlier instance has ended in between
-		if err := kapi.ignoreMissing(h.labelCopied(ctx, &p, nil)); err != nil {
+		if err := ignoreMissing(h.labelCopied(ctx, &p, nil)); err != nil {
 			return err
 		}
 	}
@@ -46,13 +45,13 @@ func (h hop) whileCopied(ctx context.Context, create func() error) error {
 }
 
 func (h hop) labelCopied(ctx context.Context, p *core.Pod, value any) error {
-	return h.Kube.Patch(ctx, kapi.ObjectPath(p), kapi.Object{"metadata": kapi.Object{"labels": kapi.Object{pods.CopiedLabel: value}}})
+	return h.Kube.Patch(ctx, ObjectPath(p), Object{"metadata": Object{"labels": Object{pods.CopiedLabel: value}}})
 }
 
 // endCopy takes the label off. The step may go on to mark the old pod, unless somebody else has done so meanwhile.
 func (h hop) endCopy(ctx context.Context) {
 	_ = h.labelCopied(ctx, h.Old, nil) // else the next copy or the end of the move does
-	now, err := kapi.GetObject[core.Pod](ctx, h.Kube, kapi.ObjectPath(h.Old))
+	now, err := GetObject[core.Pod](ctx, h.Kube, ObjectPath(h.Old))
 	if err == nil && now.UID == h.Old.UID && maps.Equal(now.Labels, h.Old.Labels) && maps.Equal(now.Annotations, h.Old.Annotations) {
 		h.Old.ResourceVersion = now.ResourceVersion
 	}

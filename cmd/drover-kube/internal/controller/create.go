@@ -10,8 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"drover/client"
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -33,27 +31,27 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 	}
 	for _, node := range []string{h.Old.Spec.NodeName, m.Target()} {
 		if why := unfit[node]; why != "" {
-			return h.act(ctx, decide.Refused(h.View, pods.ByNoNode, "node "+node+" "+why))
+			return h.act(ctx, Refused(h.View, pods.ByNoNode, "node "+node+" "+why))
 		}
 	}
 	nodes := pods.Survey(h.Old, m, all, unfit)
 	switch {
 	case len(nodes.Open) == 0 && h.MayReturn():
-		return h.act(ctx, decide.Return(h.View))
+		return h.act(ctx, Return(h.View))
 	case m.Back && !h.Anchored:
-		return h.act(ctx, decide.Refused(h.View, pods.ByNoNode, "its anchor on "+m.From+" is gone"))
+		return h.act(ctx, Refused(h.View, pods.ByNoNode, "its anchor on "+m.From+" is gone"))
 	case nodes.Own && h.Old.Labels[pods.LeavesLabel] != string(h.Old.UID):
-		return h.Kube.Mark(ctx, h.Old, kapi.Object{"labels": kapi.Object{pods.LeavesLabel: h.Old.UID}})
+		return h.Kube.Mark(ctx, h.Old, Object{"labels": Object{pods.LeavesLabel: h.Old.UID}})
 	}
 	if why := h.wastesVolumes(ctx, m); why != "" {
-		return h.act(ctx, decide.Refused(h.View, pods.ByDrover, why))
+		return h.act(ctx, Refused(h.View, pods.ByDrover, why))
 	}
 	next := pods.Replacement(h.Old, m, nodes)
 	err = h.whileCopied(ctx, func() error {
 		if err := h.createClaims(ctx, next); err != nil {
 			return err
 		}
-		return h.Kube.Create(ctx, kapi.InNamespace(h.Old.Namespace, "pods"), next)
+		return h.Kube.Create(ctx, InNamespace(h.Old.Namespace, "pods"), next)
 	})
 	if err != nil {
 		return h.notCreated(ctx, m, err)
@@ -68,17 +66,17 @@ func (h hop) notCreated(ctx context.Context, m pods.Move, err error) error {
 	switch waited := h.Now.Sub(m.Since); {
 	case taken && waited < sweepEvery: // the last one of that name is still being deleted
 		return nil
-	case strings.Contains(err.Error(), "exceeded quota") && waited < decide.nodeWithin && h.othersArrive(ctx):
-		return h.act(ctx, decide.Action{Kind: decide.Wait, Usual: true, Why: "it waits until other moves have left room in the namespace's quota"})
+	case strings.Contains(err.Error(), "exceeded quota") && waited < nodeWithin && h.othersArrive(ctx):
+		return h.act(ctx, Action{Kind: Wait, Usual: true, Why: "it waits until other moves have left room in the namespace's quota"})
 	case taken, apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
-		return h.act(ctx, decide.Refused(h.View, pods.ByReplacement, "its replacement is refused: "+err.Error()))
+		return h.act(ctx, Refused(h.View, pods.ByReplacement, "its replacement is refused: "+err.Error()))
 	}
 	return err
 }
 
 // othersArrive reports whether the namespace has replacements, or may.
 func (h hop) othersArrive(ctx context.Context) bool {
-	list, err := kapi.GetObject[core.PodList](ctx, h.Kube, kapi.InNamespace(h.Old.Namespace, "pods"), "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
+	list, err := GetObject[core.PodList](ctx, h.Kube, InNamespace(h.Old.Namespace, "pods"), "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
 	return err != nil || len(list.Items) > 0
 }
 
@@ -87,7 +85,7 @@ func (h hop) refused(ctx context.Context, err error) error {
 	if err == nil || client.Transient(err) {
 		return err
 	}
-	failed := decide.Failed(h.View, pods.ByDrover, strings.TrimSuffix(err.Error()+": "+errs.NextOf(err), ": "))
+	failed := Failed(h.View, pods.ByDrover, strings.TrimSuffix(err.Error()+": "+errs.NextOf(err), ": "))
 	failed.Arrival.Failure.Occupied = errs.Has(err, errs.VolumeNotEmpty)
 	return h.act(ctx, failed)
 }
@@ -123,7 +121,7 @@ func (h hop) adopt(ctx context.Context, ordered pods.Arrival) error {
 			}
 		}
 	}
-	return h.act(ctx, decide.Action{Kind: decide.NoteNew, Arrival: ordered})
+	return h.act(ctx, Action{Kind: NoteNew, Arrival: ordered})
 }
 
 func (h hop) migrate(ctx context.Context) error {

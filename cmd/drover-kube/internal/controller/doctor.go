@@ -8,7 +8,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -19,7 +18,7 @@ import (
 // examine answers `kubectl drover doctor`, in an annotation.
 func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	m := pods.Read[pods.Move](p, pods.MoveNote)
-	ns, err := kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
+	ns, err := FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
 	if err != nil {
 		return err
 	}
@@ -41,8 +40,8 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	if found = found[:min(len(found), most)]; moves {
 		found = append(found, forecast(p, ns, m)...)
 	}
-	if p, err = kapi.GetObject[core.Pod](ctx, c.Kube, kapi.ObjectPath(p)); err != nil || pods.RoleOf(p) != pods.Examined {
-		return kapi.ignoreMissing(err)
+	if p, err = GetObject[core.Pod](ctx, c.Kube, ObjectPath(p)); err != nil || pods.RoleOf(p) != pods.Examined {
+		return ignoreMissing(err)
 	}
 	return c.Kube.Mark(ctx, p, pods.Marks("", notes{pods.FindingsNote: found, pods.MoveNote: nil}))
 }

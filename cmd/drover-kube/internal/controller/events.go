@@ -8,7 +8,6 @@ import (
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 )
 
@@ -34,7 +33,7 @@ func (c *Controller) event(ctx context.Context, p *core.Pod, kind, reason, messa
 func (c *Controller) emit(ctx context.Context, to core.ObjectReference, kind, reason, message string) {
 	now := meta.Now()
 	to.APIVersion = "v1"
-	err := c.Kube.Create(ctx, kapi.InNamespace(to.Namespace, "events"), core.Event{
+	err := c.Kube.Create(ctx, InNamespace(to.Namespace, "events"), core.Event{
 		Name:           fmt.Sprintf("%.200s.%x", to.Name, now.UnixNano()),
 		InvolvedObject: to,
 		Type:           kind, Reason: reason, Message: message, Source: core.EventSource{Component: "drover"}, FirstTimestamp: now, LastTimestamp: now, Count: 1,

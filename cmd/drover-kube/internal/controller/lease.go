@@ -7,7 +7,6 @@ import (
 	coordination "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/internal/wait"
 )
 
@@ -50,7 +49,7 @@ type lease struct {
 // renew takes or keeps the lease, and reports whether this instance has it.
 func (l *lease) renew(ctx context.Context, c *Controller) bool {
 	path := "/apis/coordination.k8s.io/v1/namespaces/" + c.Namespace + "/leases/" + leaseName
-	now, err := kapi.GetObject[coordination.Lease](ctx, c.Kube, path)
+	now, err := GetObject[coordination.Lease](ctx, c.Kube, path)
 	if c.outdated.Store(apierrors.IsForbidden(err)); err != nil {
 		c.failed(ctx, "read the lease", err)
 		return false
@@ -61,8 +60,8 @@ func (l *lease) renew(ctx context.Context, c *Controller) bool {
 	if holder := now.Spec.HolderIdentity; holder != nil && *holder != c.Name && time.Since(l.changed) < leaseTime {
 		return false
 	}
-	return c.Kube.Patch(ctx, path, kapi.Object{
-		"metadata": kapi.Object{"resourceVersion": now.ResourceVersion},
-		"spec":     kapi.Object{"holderIdentity": c.Name, "renewTime": time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")},
+	return c.Kube.Patch(ctx, path, Object{
+		"metadata": Object{"resourceVersion": now.ResourceVersion},
+		"spec":     Object{"holderIdentity": c.Name, "renewTime": time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")},
 	}) == nil
 }

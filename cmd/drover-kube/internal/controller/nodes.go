@@ -7,8 +7,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 )
@@ -20,7 +18,7 @@ func hostOf(node string) string {
 }
 
 func (c *Controller) nodes(ctx context.Context) ([]core.Node, error) {
-	list, err := kapi.GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
+	list, err := GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +68,11 @@ func hasTaint(n *core.Node, keys ...string) bool {
 	return slices.ContainsFunc(n.Spec.Taints, func(t core.Taint) bool { return slices.Contains(keys, t.Key) })
 }
 
-// place returns decide.View.Place.
-func (h hop) place(ctx context.Context) (p decide.Place, err error) {
-	slow := h.Now.Sub(h.New.CreationTimestamp.Time) > decide.slow
+// place returns View.Place.
+func (h hop) place(ctx context.Context) (p Place, err error) {
+	slow := h.Now.Sub(h.New.CreationTimestamp.Time) > slow
 	if slow {
-		events, err := kapi.GetObject[core.EventList](ctx, h.Kube, kapi.InNamespace(h.New.Namespace, "events"), "fieldSelector", "involvedObject.uid="+string(h.New.UID))
+		events, err := GetObject[core.EventList](ctx, h.Kube, InNamespace(h.New.Namespace, "events"), "fieldSelector", "involvedObject.uid="+string(h.New.UID))
 		if err != nil {
 			return p, err
 		}
@@ -95,9 +93,9 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 		})
 		return p, err
 	case h.New.Spec.NodeName != "" && (slow || pods.NotRunning(h.New) == ""):
-		node, err := kapi.FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.New.Spec.NodeName)
+		node, err := FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.New.Spec.NodeName)
 		if node == nil {
-			return decide.Place{Unfit: "is gone"}, err
+			return Place{Unfit: "is gone"}, err
 		}
 		hosts, err := h.drover.Hosts(ctx)
 		if err != nil {
@@ -111,5 +109,5 @@ func (h hop) place(ctx context.Context) (p decide.Place, err error) {
 }
 
 func (h hop) isYoung(n *core.Node) bool {
-	return h.Now.Sub(n.CreationTimestamp.Time) < decide.nodeWithin
+	return h.Now.Sub(n.CreationTimestamp.Time) < nodeWithin
 }

@@ -13,7 +13,7 @@ type outage struct {
 	failing, refused time.Time // the first of the present series, or zero
 }
 
-// note takes the result of a call, and returns decide.Record's Failing and Refused.
+// note takes the result of a call, and returns Record's Failing and Refused.
 func (o *outage) note(now time.Time, err error) (failing, refused time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

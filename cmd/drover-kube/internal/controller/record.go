@@ -10,8 +10,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -29,8 +27,8 @@ func unasked(err error) error {
 
 // recordOf asks for the migrations of a hop's workloads. A workload is read first, because it goes last. underWay
 // is one that decides the state, unless all have ended.
-func recordOf(ctx context.Context, drover api.Calls, names []string) (r decide.Record, underWay api.Migration, err error) {
-	seen := map[decide.State]bool{}
+func recordOf(ctx context.Context, drover api.Calls, names []string) (r Record, underWay api.Migration, err error) {
+	seen := map[State]bool{}
 	for _, name := range names {
 		w, err := drover.Workload(ctx, name)
 		if err != nil && errs.KindOf(err) != errs.NotFound {
@@ -48,10 +46,10 @@ func recordOf(ctx context.Context, drover api.Calls, names []string) (r decide.R
 		m := all[0]
 		seen[stateOf(m.Phase)], r.Pause = true, max(r.Pause, m.Blackout)
 		r.Paused, r.Reclaimed = r.Paused || isPaused(m.Phase), r.Reclaimed || m.Verdict == migration.Reclaim
-		if state := stateOf(m.Phase); state == decide.Moving || state == decide.Released && underWay.ID == "" {
+		if state := stateOf(m.Phase); state == Moving || state == Released && underWay.ID == "" {
 			underWay = m
 		}
-		if stateOf(m.Phase) == decide.RolledBack {
+		if stateOf(m.Phase) == RolledBack {
 			r.Why = cmp.Or(r.Why, m.Reason)
 			r.Occupied = r.Occupied || reason.Find(m.Reasons, reason.VolumeOccupied).Code != ""
 		} else if m.Phase.Decided() && !m.Phase.Final() && time.Since(m.Transitions[len(m.Transitions)-1].Time) > time.Minute {
@@ -59,18 +57,18 @@ func recordOf(ctx context.Context, drover api.Calls, names []string) (r decide.R
 		}
 	}
 	switch {
-	case seen[decide.Moving]:
-		r.State = decide.Moving
-	case seen[decide.Released]:
-		r.State = decide.Released
-	case seen[decide.Split] || seen[decide.Done] && seen[decide.RolledBack]:
-		r.State = decide.Split
-	case seen[decide.Done]:
-		r.State = decide.Done
-	case seen[decide.RolledBack]:
-		r.State = decide.RolledBack
+	case seen[Moving]:
+		r.State = Moving
+	case seen[Released]:
+		r.State = Released
+	case seen[Split] || seen[Done] && seen[RolledBack]:
+		r.State = Split
+	case seen[Done]:
+		r.State = Done
+	case seen[RolledBack]:
+		r.State = RolledBack
 	default:
-		r.State = decide.NotBegun
+		r.State = NotBegun
 	}
 	return r, underWay, nil
 }
@@ -93,29 +91,29 @@ func (h hop) awaitChange(ctx context.Context) (changed bool) {
 
 // forgotten returns the state of a workload of which the record has no migration. It keeps only the last thousand. If the
 // workload has left its source all the same, a person has to look.
-func forgotten(w api.Workload) decide.State {
+func forgotten(w api.Workload) State {
 	if w.Spec.Pod != nil && w.Owner != w.Labels[sourceLabel] {
-		return decide.Split
+		return Split
 	}
-	return decide.NotBegun
+	return NotBegun
 }
 
 // sourceLabel names the host on which a workload was adopted.
 const sourceLabel = "kubernetes/source"
 
-func stateOf(p migration.Phase) decide.State {
+func stateOf(p migration.Phase) State {
 	switch p {
 	case migration.Released:
-		return decide.Released
+		return Released
 	case migration.Done:
-		return decide.Done
+		return Done
 	case migration.RolledBack:
-		return decide.RolledBack
+		return RolledBack
 	}
 	if p.Verdict() == migration.Abort { // the replacement will never run, even if a host has yet to confirm that
-		return decide.RolledBack
+		return RolledBack
 	}
-	return decide.Moving
+	return Moving
 }
 
 // sweep releases the workloads of hops that are over, which their hosts may have missed.
@@ -128,11 +126,11 @@ func (c *Controller) sweep(ctx context.Context) error {
 	if all = slices.DeleteFunc(all, func(w api.Workload) bool { return w.Spec.Pod == nil || w.Migration != "" }); err != nil || len(all) == 0 {
 		return err
 	}
-	marked, err := kapi.GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
+	marked, err := GetObject[core.PodList](ctx, c.Kube, "/api/v1/pods", "labelSelector", pods.RoleLabel+"="+string(pods.Arriving))
 	if err != nil {
 		return err
 	}
-	nodes, err := kapi.GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
+	nodes, err := GetObject[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
 	if err != nil {
 		return err
 	}

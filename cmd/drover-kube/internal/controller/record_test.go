@@ -4,7 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"drover/cmd/drover-kube/internal/decide"
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
@@ -35,7 +34,7 @@ func TestOneContainersOccupiedVolumeCountsForThePod(t *testing.T) {
 		{[]string{"sidecar", "db"}, true},
 	} {
 		r, _, err := recordOf(t.Context(), cluster, c.names)
-		if err != nil || r.State != decide.RolledBack || r.Occupied != c.occupied {
+		if err != nil || r.State != RolledBack || r.Occupied != c.occupied {
 			t.Errorf("%q: %+v, %v", c.names, r, err)
 		}
 	}

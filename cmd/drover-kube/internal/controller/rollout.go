@@ -5,7 +5,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 )
 
@@ -22,7 +21,7 @@ func (c *Controller) isScaledToZero(ctx context.Context, namespace string, r pod
 			Replicas int `json:"replicas"`
 		} `json:"spec"`
 	}
-	set, err := kapi.FindObject[replicaSet](ctx, c.Kube, "/apis/apps/v1/namespaces/"+namespace+"/replicasets/"+r.ReplicaSet())
+	set, err := FindObject[replicaSet](ctx, c.Kube, "/apis/apps/v1/namespaces/"+namespace+"/replicasets/"+r.ReplicaSet())
 	return err == nil && (set == nil || set.Spec.Replicas == 0), err
 }
 

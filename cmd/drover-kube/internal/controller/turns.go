@@ -13,7 +13,6 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/wait"
 )
@@ -103,7 +102,7 @@ func (h hop) awaitTurn(ctx context.Context) (has bool, _ error) {
 
 // budgets returns the disruption budgets that cover a pod.
 func (c *Controller) budgets(ctx context.Context, p *core.Pod) ([]policy.PodDisruptionBudget, error) {
-	list, err := kapi.GetObject[policy.PodDisruptionBudgetList](ctx, c.Kube, "/apis/policy/v1/namespaces/"+p.Namespace+"/poddisruptionbudgets")
+	list, err := GetObject[policy.PodDisruptionBudgetList](ctx, c.Kube, "/apis/policy/v1/namespaces/"+p.Namespace+"/poddisruptionbudgets")
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +114,7 @@ func covers(b policy.PodDisruptionBudget, p *core.Pod) bool {
 	return err == nil && b.Namespace == p.Namespace && selector.Matches(labels.Set(p.Labels))
 }
 
-// budgetInUse returns decide.Eviction.Budget. A budget does not know that a pod is about to pause, and miscounts while one
+// budgetInUse returns Eviction.Budget. A budget does not know that a pod is about to pause, and miscounts while one
 // has no owner.
 func (c *Controller) budgetInUse(ctx context.Context, p *core.Pod, marked []core.Pod) (string, error) {
 	marked = slices.DeleteFunc(marked, func(other core.Pod) bool {

@@ -9,8 +9,6 @@ import (
 	core "k8s.io/api/core/v1"
 
 	"drover/cmd/drover-kube/internal/claims"
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 )
@@ -18,7 +16,7 @@ import (
 // hop is one step's knowledge of a pod and its replacement.
 type hop struct {
 	*Controller
-	decide.View
+	View
 	ns       *core.Namespace  // nil if it is gone
 	drover   api.Calls        // nil if none answers
 	names    []string         // of its workloads
@@ -32,9 +30,9 @@ func (h hop) pod() *core.Pod { return cmp.Or(h.Old, h.New) }
 func (h hop) key() string { return pods.Key(h.pod()) }
 
 // completeView adds what the next decision needs from drover and Kubernetes to a view.
-func (c *Controller) completeView(ctx context.Context, v decide.View) (h hop, err error) {
+func (c *Controller) completeView(ctx context.Context, v View) (h hop, err error) {
 	h = hop{Controller: c, View: v}
-	if h.ns, err = kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+h.pod().Namespace); err != nil {
+	if h.ns, err = FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+h.pod().Namespace); err != nil {
 		return h, err
 	}
 	h.NamespaceEnds, h.Turn = h.ns != nil && h.ns.DeletionTimestamp != nil, c.turns.since(h.key())
@@ -55,9 +53,9 @@ func (c *Controller) completeView(ctx context.Context, v decide.View) (h hop, er
 	}
 	h.Now = time.Now()
 	if failing, refused := c.outage.note(h.Now, err); err != nil {
-		h.Record = decide.Record{Why: unasked(err).Error(), Failing: failing, Refused: refused}
+		h.Record = Record{Why: unasked(err).Error(), Failing: failing, Refused: refused}
 	}
-	if v.Old == nil || v.New == nil || h.Record.State != decide.NotBegun || pods.Read[pods.Arrival](v.New, pods.ArrivalNote).Ordered {
+	if v.Old == nil || v.New == nil || h.Record.State != NotBegun || pods.Read[pods.Arrival](v.New, pods.ArrivalNote).Ordered {
 		return h, nil
 	}
 	h.Place, err = h.place(ctx)
@@ -69,7 +67,7 @@ func (h hop) checked(ctx context.Context) (_ hop, err error) {
 	if h.Refusals, h.copied, err = h.checkPod(ctx, h.Old, h.ns); err != nil || h.Old.Spec.NodeName == "" {
 		return h, err
 	}
-	node, err := kapi.FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.Old.Spec.NodeName)
+	node, err := FindObject[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.Old.Spec.NodeName)
 	h.NodeGone = node == nil || hasTaint(node, core.TaintNodeOutOfService)
 	return h, err
 }

@@ -11,8 +11,6 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"drover/cmd/drover-kube/internal/claims"
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -71,12 +69,12 @@ func (c *Controller) checkClaims(ctx context.Context, p *core.Pod, copied []clai
 	for _, m := range copied {
 		in.Class = nil
 		if name := m.Claim.Spec.StorageClassName; name != nil && *name != "" {
-			if in.Class, err = kapi.FindObject[storage.StorageClass](ctx, c.Kube, "/apis/storage.k8s.io/v1/storageclasses/"+*name); err != nil {
+			if in.Class, err = FindObject[storage.StorageClass](ctx, c.Kube, "/apis/storage.k8s.io/v1/storageclasses/"+*name); err != nil {
 				return nil, err
 			}
 		}
 		if claims.IsStatic(in.Class) {
-			list, err := kapi.GetObject[core.PersistentVolumeList](ctx, c.Kube, volumesPath)
+			list, err := GetObject[core.PersistentVolumeList](ctx, c.Kube, volumesPath)
 			if err != nil {
 				return nil, err
 			}
@@ -124,7 +122,7 @@ func (h hop) createClaims(ctx context.Context, next *core.Pod) error {
 	if len(all) == 0 {
 		return nil
 	}
-	if err := h.Kube.Try(ctx, kapi.InNamespace(next.Namespace, "pods"), next); err != nil { // a refused pod needs no volumes
+	if err := h.Kube.Try(ctx, InNamespace(next.Namespace, "pods"), next); err != nil { // a refused pod needs no volumes
 		return err
 	}
 	for i, claim := range all {
@@ -132,7 +130,7 @@ func (h hop) createClaims(ctx context.Context, next *core.Pod) error {
 		switch {
 		case err != nil:
 		case other == nil:
-			err = h.Kube.Create(ctx, kapi.InNamespace(next.Namespace, kapi.Claims), claim)
+			err = h.Kube.Create(ctx, InNamespace(next.Namespace, Claims), claim)
 		case claims.StateOf(other) == "":
 			err = cmp.Or(h.retire(ctx, h.copied[i].Claim, other), error(errs.New(errs.Conflict, "the old claim %s is still there", claim.Name)))
 		case claims.NoteOf(other).ID != claims.NoteOf(claim).ID || other.DeletionTimestamp != nil:
@@ -196,7 +194,7 @@ func (h hop) fillClaims(ctx context.Context) error {
 			}
 		}
 		other := claims.Claim{Name: n.Original.Name, Spec: c.Spec}
-		if err := h.Kube.Try(ctx, kapi.InNamespace(c.Namespace, kapi.Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
+		if err := h.Kube.Try(ctx, InNamespace(c.Namespace, Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
 			h.event(ctx, h.Old, core.EventTypeNormal, "Waiting", "it waits until the policy drover-claims guards claim "+other.Name)
 			return errs.New(errs.Conflict, "the policy drover-claims does not guard claim %s: %v", other.Name, err)
 		}
@@ -226,7 +224,7 @@ func (h hop) volumeFailed(ctx context.Context, err error) error {
 	if errs.KindOf(err) != errs.Refused {
 		return err
 	}
-	return h.act(ctx, decide.Failed(h.View, pods.ByVolume, err.Error()))
+	return h.act(ctx, Failed(h.View, pods.ByVolume, err.Error()))
 }
 
 // discardNewClaims deletes the claims of a replacement that is given up. Their volumes are retained if the worker has

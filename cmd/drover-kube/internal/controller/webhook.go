@@ -15,8 +15,6 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"drover/cmd/drover-kube/internal/decide"
-	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 	"drover/internal/wait"
@@ -65,7 +63,7 @@ func (c *Controller) review(w http.ResponseWriter, r *http.Request) {
 	}
 	a, err := c.answer(r.Context(), req)
 	if err != nil { // an error of the webhook would let the eviction happen
-		a = decide.Answer{Code: http.StatusTooManyRequests, Why: "drover cannot look at this pod now: " + err.Error()}
+		a = Answer{Code: http.StatusTooManyRequests, Why: "drover cannot look at this pod now: " + err.Error()}
 	}
 	review.Request, review.Response = nil, &admission.AdmissionResponse{UID: req.UID, Allowed: a.Code == 0}
 	if a.Code != 0 {
@@ -79,13 +77,13 @@ func (c *Controller) review(w http.ResponseWriter, r *http.Request) {
 }
 
 // answer decides on an eviction, and marks a pod that is to move.
-func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest) (a decide.Answer, err error) {
+func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest) (a Answer, err error) {
 	var asked struct{ DeleteOptions meta.DeleteOptions }
 	_ = json.Unmarshal(req.Object.Raw, &asked) // it may have no options
-	e := decide.Eviction{Now: time.Now(), DryRun: req.DryRun != nil && *req.DryRun || len(asked.DeleteOptions.DryRun) > 0}
+	e := Eviction{Now: time.Now(), DryRun: req.DryRun != nil && *req.DryRun || len(asked.DeleteOptions.DryRun) > 0}
 	var failed [2]error
-	e.Pod, failed[0] = kapi.FindObject[core.Pod](ctx, c.Kube, kapi.InNamespace(req.Namespace, "pods", req.Name))
-	e.Namespace, failed[1] = kapi.FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+req.Namespace)
+	e.Pod, failed[0] = FindObject[core.Pod](ctx, c.Kube, InNamespace(req.Namespace, "pods", req.Name))
+	e.Namespace, failed[1] = FindObject[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+req.Namespace)
 	if err := errors.Join(failed[:]...); err != nil {
 		return a, err
 	}
@@ -97,7 +95,7 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 	if err := c.surroundings(ctx, req, &e); err != nil {
 		return a, err
 	}
-	switch a = decide.evict(e); {
+	switch a = evict(e); {
 	case a.Asked:
 		m := pods.Read[pods.Move](e.Stopover, pods.MoveNote)
 		m.Asked = e.Now
@@ -111,8 +109,8 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 }
 
 // surroundings sets Stopover, Budget and Cordoned, where they matter.
-func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionRequest, e *decide.Eviction) error {
-	marked, err := kapi.GetObject[core.PodList](ctx, c.Kube, kapi.InNamespace(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
+func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionRequest, e *Eviction) error {
+	marked, err := GetObject[core.PodList](ctx, c.Kube, InNamespace(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
 	if err != nil {
 		return err
 	}
@@ -128,7 +126,7 @@ func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionR
 	if e.Budget, err = c.budgetInUse(ctx, e.Pod, marked.Items); err != nil || e.Pod.Annotations[pods.OutcomeNote] == "" || e.Pod.Spec.NodeName == "" {
 		return err
 	}
-	node, err := kapi.FindObject[core.Node](ctx, c.Kube, "/api/v1/nodes/"+e.Pod.Spec.NodeName)
+	node, err := FindObject[core.Node](ctx, c.Kube, "/api/v1/nodes/"+e.Pod.Spec.NodeName)
 	e.Cordoned = node != nil && (node.Spec.Unschedulable || hasTaint(node, drainTaints...))
 	return err
 }

@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
-
-	"drover/cmd/drover/internal/yamldoc"
 )
 
 // Secrets are the sources of the values that a file does not hold itself.
@@ -65,14 +63,14 @@ func (r *reader) variables(n *yaml.Node) (all []string) {
 	if n.Kind == yaml.MappingNode {
 		for _, p := range r.Pairs(n, "env") {
 			value := r.Resolve(p.Value)
-			add(p.At, p.Key, r.Text(value), !yamldoc.blankYAML(value))
+			add(p.At, p.Key, r.Text(value), !blankYAML(value))
 		}
 		return all
 	}
 	for _, item := range r.List(n) {
 		if r.Resolve(item).Kind == yaml.MappingNode && hasName(r.Resolve(item)) {
 			var key, value string
-			r.Fields(item, "a variable", yamldoc.YAMLKeys{
+			r.Fields(item, "a variable", YAMLKeys{
 				"name":  func(n *yaml.Node) { key = r.Word(n) },
 				"value": func(n *yaml.Node) { value = r.Text(n) },
 			})

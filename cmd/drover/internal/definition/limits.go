@@ -3,14 +3,13 @@ package definition
 import (
 	"go.yaml.in/yaml/v4"
 
-	"drover/cmd/drover/internal/yamldoc"
 	"drover/configs"
 	"drover/internal/model/workload"
 )
 
 // limitReaders returns the readers of a service's limits. They stand below limits, below resources and limits as in
 // Kubernetes, or beside the service's other keys as in compose and systemd.
-func (r *reader) limitReaders(l *workload.Limits) yamldoc.YAMLKeys {
+func (r *reader) limitReaders(l *workload.Limits) YAMLKeys {
 	lines := map[string]int{}
 	once := func(key string, read func(*yaml.Node)) func(*yaml.Node) {
 		return func(n *yaml.Node) {
@@ -29,7 +28,7 @@ func (r *reader) limitReaders(l *workload.Limits) yamldoc.YAMLKeys {
 		l.Memory = int64(size)
 	}
 	binary := once("memory", func(n *yaml.Node) { memory(n, binarySize(r.Word(n))) })
-	return yamldoc.YAMLKeys{
+	return YAMLKeys{
 		"memory":    once("memory", func(n *yaml.Node) { memory(n, r.Word(n)) }),
 		"mem_limit": binary,
 		"MemoryMax": binary,

@@ -11,7 +11,6 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"drover/cmd/drover/internal/yamldoc"
 	"drover/coordinator/api"
 	"drover/internal/model/labels"
 	"drover/internal/model/lease"
@@ -42,7 +41,7 @@ func Is(text []byte) bool {
 func Read(name string, text []byte, secrets Secrets) (File, error) {
 	r := reader{secrets: secrets, envFiles: map[string][]string{}, warned: map[string]bool{}}
 	r.Synonyms, r.Foreign = otherKeys, foreignKeys
-	parsed := r.Document(text, "the file", yamldoc.YAMLKeys{"groups": r.groups, "workloads": r.workloads})
+	parsed := r.Document(text, "the file", YAMLKeys{"groups": r.groups, "workloads": r.workloads})
 	switch {
 	case !parsed && unitSection.Match(text):
 		r.Problems = []string{"this is a unit of systemd: start it on a host, and then run drover adopt --all"}
@@ -57,7 +56,7 @@ func Read(name string, text []byte, secrets Secrets) (File, error) {
 
 // reader builds a File.
 type reader struct {
-	yamldoc.YAMLReader
+	YAMLReader
 	file     File
 	secrets  Secrets
 	envFiles map[string][]string // those read so far, by path
@@ -75,7 +74,7 @@ func (r *reader) warn(n *yaml.Node, text string) {
 func (r *reader) groups(n *yaml.Node) {
 	for _, item := range r.List(n) {
 		var g Group
-		r.Fields(item, "a group", yamldoc.YAMLKeys{
+		r.Fields(item, "a group", YAMLKeys{
 			"name": func(n *yaml.Node) { g.Name = r.Word(n) },
 			"apart": func(n *yaml.Node) {
 				if g.Apart = r.Word(n); g.Apart == "none" {
@@ -99,15 +98,15 @@ func (g Group) change() api.GroupChange {
 
 // workloads reads a list of definitions, or a mapping from names to definitions, as compose has.
 func (r *reader) workloads(n *yaml.Node) {
-	var items []yamldoc.yamlPair
+	var items []yamlPair
 	if n = r.Resolve(n); n.Kind == yaml.MappingNode {
 		items = r.Pairs(n, "services")
 	}
-	isName := func(p yamldoc.yamlPair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
+	isName := func(p yamlPair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
 	if n.Kind != yaml.MappingNode || slices.ContainsFunc(items, isName) { // a list of one needs no brackets
 		items = nil
 		for _, item := range r.List(n) {
-			items = append(items, yamldoc.yamlPair{Value: item})
+			items = append(items, yamlPair{Value: item})
 		}
 	}
 	if len(items) > MaxWorkloads {
@@ -133,7 +132,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 	var env environment
 	limits := r.limitReaders(&s.Limits)
 	readLimits := func(n *yaml.Node) { r.Fields(n, "limits", limits) }
-	known := yamldoc.YAMLKeys{
+	known := YAMLKeys{
 		"name":              func(n *yaml.Node) { s.Name = r.Word(n) },
 		"host":              func(n *yaml.Node) { w.Host = r.Word(n) },
 		"command":           func(n *yaml.Node) { s.Command = r.command(n) },
@@ -149,7 +148,7 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 		"env_keep":          func(n *yaml.Node) { w.KeepEnv = r.Words(n) },
 		"restart":           func(n *yaml.Node) { s.Restart = r.restart(n) },
 		"limits":            readLimits,
-		"resources":         func(n *yaml.Node) { r.Fields(n, "resources", yamldoc.YAMLKeys{"limits": readLimits}) },
+		"resources":         func(n *yaml.Node) { r.Fields(n, "resources", YAMLKeys{"limits": readLimits}) },
 		"address":           func(n *yaml.Node) { s.Address = r.Word(n) },
 		"network":           func(n *yaml.Node) { s.Network = r.Word(n) },
 		"publish":           func(n *yaml.Node) { s.Publish = r.ports(n) },
@@ -234,7 +233,7 @@ func (r *reader) command(n *yaml.Node) (argv []string) {
 		return strings.Fields(n.Value)
 	}
 	for _, item := range r.List(n) {
-		if yamldoc.blankYAML(item) {
+		if blankYAML(item) {
 			r.Fail(item, `an argument is missing; an empty one is written ""`)
 		}
 		argv = append(argv, r.Text(item))
@@ -292,14 +291,14 @@ func (r *reader) labels(n *yaml.Node) labels.Set {
 
 func (r *reader) protection(at *yaml.Node) *api.Protection {
 	p, auto, length, before := api.Protection{Every: time.Minute, Copies: 1}, false, lease.Default, len(r.Problems)
-	if on, ok := yamldoc.Booleans[strings.ToLower(r.Resolve(at).Value)]; on {
+	if on, ok := Booleans[strings.ToLower(r.Resolve(at).Value)]; on {
 		return &p
 	} else if ok {
 		r.warn(at, "protect: false ends no protection that exists; drover unprotect NAME does")
 		return nil
 	}
 	offsite := workerapi.DefaultOffsite()
-	given := r.Fields(at, "protect", yamldoc.YAMLKeys{
+	given := r.Fields(at, "protect", YAMLKeys{
 		"every":         func(n *yaml.Node) { p.Every = r.Duration(n) },
 		"keep":          func(n *yaml.Node) { p.Keep = r.rule(n) },
 		"offsite":       func(n *yaml.Node) { offsite.Target = r.Word(n) },
@@ -346,7 +345,7 @@ func (r *reader) rule(n *yaml.Node) retention.Rule {
 func (r *reader) probes(n *yaml.Node) (all []workerapi.Probe) {
 	for _, item := range r.List(n) {
 		var p workerapi.Probe
-		r.Fields(item, "a probe", yamldoc.YAMLKeys{
+		r.Fields(item, "a probe", YAMLKeys{
 			"tcp":     func(n *yaml.Node) { p.TCP = r.Word(n) },
 			"http":    func(n *yaml.Node) { p.HTTP = strings.TrimPrefix(r.Word(n), "http://") },
 			"command": func(n *yaml.Node) { p.Command = r.command(n) },

@@ -11,7 +11,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
-	"drover/internal/releases"
+	"drover/internal/protocol"
 )
 
 type (
@@ -45,7 +45,7 @@ func (v Cluster) WriteText(w io.Writer) {
 // olderRelease names the release of a coordinator that reads an older format than another one does.
 func (v Cluster) olderRelease(c api.CoordinatorState) string {
 	format := max(c.Reads, 1)
-	number, known := releases.ReleaseSpeaking(format)
+	number, known := protocol.ReleaseSpeaking(format)
 	behind := slices.ContainsFunc(v.Coordinators, func(other api.CoordinatorState) bool { return other.Reads > format })
 	if !c.Healthy || !behind || !known {
 		return ""

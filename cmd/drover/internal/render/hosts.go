@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/engine/track"
 	"drover/internal/model/labels"
-	"drover/internal/releases"
+	"drover/internal/protocol"
 	workerapi "drover/worker/api"
 )
 
@@ -87,7 +87,7 @@ func (v Hosts) WriteText(w io.Writer) {
 			fmt.Sprintf("%.2f", f.Load1), OrDash(f.Engine.Version), OrDash(f.Engine.Kernel),
 		}
 		if mixed {
-			row = append(row, OrDash(releases.Readable(f.Version)))
+			row = append(row, OrDash(protocol.Readable(f.Version)))
 		}
 		rows = append(rows, row)
 	}
@@ -99,7 +99,7 @@ func (v Hosts) mixed() bool {
 	versions := map[string]bool{}
 	for _, h := range v {
 		if h.Facts.Version != "" {
-			versions[releases.Readable(h.Facts.Version)] = true
+			versions[protocol.Readable(h.Facts.Version)] = true
 		}
 	}
 	return len(versions) > 1
@@ -155,7 +155,7 @@ func (v Host) WriteText(w io.Writer) {
 	Fact(w, "engine", f.Engine.Engine+" "+f.Engine.Version)
 	writeKernel(w, f)
 	Fact(w, "certificate", until(f.CertificateUntil))
-	Fact(w, "drover", releases.Readable(f.Version))
+	Fact(w, "drover", protocol.Readable(f.Version))
 	Fact(w, "worker since", Clock(f.Started))
 	Fact(w, "joined", Clock(h.Joined))
 }

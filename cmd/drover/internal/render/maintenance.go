@@ -9,7 +9,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/reason"
-	"drover/internal/window"
+	"drover/internal/schedule"
 )
 
 type (
@@ -132,7 +132,7 @@ func (v Maintenance) block() []string {
 // WriteText implements View.
 func (v Waves) WriteText(w io.Writer) {
 	maintenanceSpecFacts(w, v.Spec)
-	if open, err := window.ParseWindow(v.Spec.Window); err == nil {
+	if open, err := schedule.ParseWindow(v.Spec.Window); err == nil {
 		opens, closes := open.Next(time.Now())
 		Fact(w, "open", DayAndZone(opens)+" to "+DayAndZone(closes))
 	}

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/cron"
+	"drover/internal/schedule"
 )
 
 // CronText formats a schedule with its zone.
 func CronText(text string) string {
-	if s, err := cron.ParseCron(text); err == nil {
+	if s, err := schedule.ParseCron(text); err == nil {
 		return s.String()
 	}
 	return text
@@ -17,7 +17,7 @@ func CronText(text string) string {
 
 // nextRun formats a plan's next start in the zone of its schedule, or else in the user's.
 func nextRun(p api.Plan) string {
-	if s, err := cron.ParseCron(p.Spec.Cron); err == nil && s.Zone != time.UTC {
+	if s, err := schedule.ParseCron(p.Spec.Cron); err == nil && s.Zone != time.UTC {
 		return momentIn(p.NextRun, s.Zone)
 	}
 	return Moment(p.NextRun)
@@ -26,7 +26,7 @@ func nextRun(p api.Plan) string {
 // NextTick formats a schedule's first tick after now.
 func NextTick(text string, now time.Time) string {
 	p := api.Plan{Spec: api.PlanSpec{Cron: text}}
-	if s, err := cron.ParseCron(text); err == nil {
+	if s, err := schedule.ParseCron(text); err == nil {
 		p.NextRun, _ = s.Next(now) // the cluster has refused one that never comes
 	}
 	return nextRun(p)

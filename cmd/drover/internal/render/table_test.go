@@ -8,7 +8,7 @@ import (
 	"github.com/rivo/uniseg"
 	"pgregory.net/rapid"
 
-	"drover/internal/testseed/property"
+	"drover/testenv/testseed/property"
 	workerapi "drover/worker/api"
 )
 

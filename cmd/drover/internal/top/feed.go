@@ -10,7 +10,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 )
 
 const (
@@ -64,7 +64,7 @@ func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
 		if alone, ok := errors.AsType[*client.NoLeaderError](err); ok {
 			var text strings.Builder
 			render.ExplainLeaderless(alone.Status).WriteText(&text)
-			return reply{overview: overview.Leaderless(alone.Status, time.Now()), detail: text.String()}
+			return reply{overview: health.Leaderless(alone.Status, time.Now()), detail: text.String()}
 		} else if err != nil {
 			return reply{err: err}
 		}

@@ -13,7 +13,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/coordinator/overview"
+	"drover/coordinator/health"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 )
@@ -35,7 +35,7 @@ type tableRow struct {
 func (t *table) add(o *api.Overview, kind api.Kind, name string, reasons []reason.Reason, cells ...string) {
 	row, code := tableRow{subject: api.Subject{Kind: kind, Name: name}}, ""
 	for _, r := range reasons {
-		if is := overview.SeverityOf(r, o.Time); code == "" || is.Rank() > row.severity.Rank() {
+		if is := health.SeverityOf(r, o.Time); code == "" || is.Rank() > row.severity.Rank() {
 			row.severity, code = is, r.Code
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/routes"
-	"drover/views/viewstest"
+	"drover/testenv/viewstest"
 )
 
 func TestListsHaveUseRestartsAgesAndNetworksIn80Columns(t *testing.T) {

@@ -1,7 +1,0 @@
-//go:build !amd64
-
-package xsave
-
-func cpuid(uint32, uint32) (eax, ebx, ecx uint32) { return 0, 0, 0 }
-
-func enabled() uint32 { return 0 }

@@ -1,4 +1,0 @@
-// Package descriptors checks the special things that a tree's file descriptors can hold: anonymous inodes, inotify
-// watches, pidfds, devices, terminals and file locks. Ordinary files and sockets have packages of their own. Start with
-// anonymous.go.
-package descriptors

@@ -1,3 +1,0 @@
-// Package ipc checks a tree's shared memory (memory.go), and its message queues and semaphores (objects.go). Start with
-// source.go.
-package ipc

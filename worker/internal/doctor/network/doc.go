@@ -1,3 +1,0 @@
-// Package network checks whether a target can take a workload's IP address and ports (address.go), and what the
-// workload has configured in its own network namespace (namespace.go). Start with address.go.
-package network

@@ -1,4 +1,0 @@
-// Package processes checks a tree's processes. On the source that covers namespaces, sessions and thread states that
-// CRIU cannot dump (source.go). On the target it covers pids, users and cgroup limits (target.go). Start with
-// source.go.
-package processes

@@ -1,3 +1,0 @@
-// Package sockets checks a tree's sockets and pipes: whether CRIU can dump them, and whether their other ends survive a
-// move. Start with source.go.
-package sockets

@@ -1,0 +1,199 @@
+package move
+
+import (
+	"context"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/transfer"
+	workerapi "drover/worker/api"
+	"drover/worker/files/mirror"
+	"drover/worker/host/pace"
+	"drover/worker/move/rules"
+	"drover/worker/tree"
+)
+
+// coldSource is the source's strategy in a cold move. It copies the files while the program runs, shuts the program down
+// and sends the last changes. It sends no memory and does not use CRIU.
+type coldSource struct {
+	src  *source
+	gate *connectionGate // nil unless packets wait at an address that it lends to live members
+}
+
+func (c *coldSource) acquire(ctx context.Context) (tree.SourceTree, error) {
+	s := c.src
+	return s.host.cfg.Trees.AcquireCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
+}
+
+func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, "", nil) }
+
+func (c *coldSource) freeze(ctx context.Context) error {
+	stop := func() error {
+		_, err := c.src.run(ctx, c.src.snapshot().Freezing())
+		return err
+	}
+	if c.src.isMixed() {
+		return c.stopBesideLive(ctx, stop)
+	}
+	return c.src.set.stopInOrder(ctx, stop)
+}
+
+func (c *coldSource) giveBack(ctx context.Context, epoch migration.Epoch) error {
+	if c.src.currentRuling().Verdict != migration.Undecided { // without a verdict, stopped members do not start
+		c.src.awaitServers(ctx, c.src.req.With)
+	}
+	return c.src.tree.Program().Resume(ctx, epoch)
+}
+
+// A cold move has no hold to recover, no pages to cache, and no deadline once its program is stopping.
+
+func (*coldSource) recovered(context.Context, *rules.Past) {}
+func (*coldSource) committed()                             {}
+func (*coldSource) explainLate() error                     { return errLate }
+
+func (c *coldSource) do(ctx context.Context, op rules.Op) error {
+	switch op {
+	case rules.Copy:
+		return c.copyFiles(ctx)
+	case rules.Stop:
+		return c.stopProgram(ctx)
+	case rules.SendRest:
+		return c.src.sendingRest(c.sendLastFiles(ctx))
+	case rules.Finish:
+		return c.src.finish(ctx, nil)
+	case rules.StopCopying:
+		c.src.host.bandwidth.leave(c.src.req.Migration)
+		c.src.cutStream()
+		if c.gate != nil {
+			c.gate.open()
+		}
+		c.src.ending.Go(c.src.closeStream)
+		return nil
+	}
+	return errs.New(errs.Failed, "a source cannot %s", op)
+}
+
+// copyFiles makes rounds until CutOver permits the stop.
+func (c *coldSource) copyFiles(ctx context.Context) error {
+	c.src.files.ask(ctx)
+	for ready := false; ; {
+		if err := c.round(ctx); err != nil {
+			return err
+		}
+		p := c.src.progress()
+		switch {
+		case ready:
+		case !coldIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
+			continue
+		case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
+			return errs.New(errs.Refused, "a cold move of %s would take it down for %s, more than the %s allowed",
+				c.src.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), c.src.limits.Downtime).WithNext("raise --downtime, or give --strict=false")
+		case c.src.files.handOverIsDue():
+			if err := c.src.files.handOver(ctx, func() {}); err != nil {
+				return err
+			}
+			continue
+		default:
+			if err := c.src.files.sendRecords(ctx); err != nil {
+				return err
+			}
+			ready = true
+			c.src.set.member.Reach(allCopied)
+			c.src.publish("", func(st *workerapi.SessionState) { st.Step = workerapi.StepReady })
+		}
+		select {
+		case <-c.src.mayFreeze:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// ending compares a predicted downtime with the limit, and returns the outcome as a value of Forecast.Ends.
+func (c *coldSource) ending(downtime time.Duration) string {
+	switch {
+	case downtime <= c.src.limits.Downtime:
+		return workerapi.EndsWithin
+	case c.src.limits.Strict:
+		return workerapi.EndsGivingUp
+	}
+	return workerapi.EndsOver
+}
+
+// round sends what has changed in the files, while the program runs, and predicts the downtime.
+func (c *coldSource) round(ctx context.Context) error {
+	n, begun, priority := c.src.progress().Round+1, time.Now(), c.src.priority.ordinary()
+	if n > coldRounds {
+		priority = pace.Closing
+	}
+	if err := c.src.priority.set(priority); err != nil {
+		return err
+	}
+	reporter := &roundReporter{s: c.src.session, out: c.src.out, round: n}
+	reporter.enter(readingFiles)
+	reported := reporter.start()
+	var cost transfer.RoundReport
+	files, err := c.src.files.send(ctx, mirror.PassOptions{})
+	if err == nil {
+		reporter.enter(draining)
+		cost, err = c.src.out.EndRound(ctx)
+	}
+	if reported(); err != nil {
+		return errs.Wrap(err, "round %d of %s", n, c.src.req.Spec.Name)
+	}
+	round, now := workerapi.Round{N: n, WireBytes: cost.WireBytes, Took: time.Since(begun)}, c.src.out.Progress()
+	expected := predictCold(max(0, round.Took-files.Paced-files.Listening), c.src.req.Past)
+	c.src.floor.Store(int64(expected.Own + expected.Link))
+	c.src.publishProgress(func(p *workerapi.Progress) {
+		p.Rounds = append(append([]workerapi.Round(nil), p.Rounds[max(0, len(p.Rounds)+1-keptRounds):]...), round)
+		p.Round, p.WireBytes, p.Rate, p.TimeLeft = n, now.WireBytes, now.Rate, 0
+		p.Expected, p.BlackoutGuess = expected, expected.Own+expected.Link
+	})
+	return nil
+}
+
+// dryRun makes real rounds and publishes a forecast from them.
+func (c *coldSource) dryRun(ctx context.Context) error {
+	begun := time.Now()
+	for range dryRounds {
+		if err := c.round(ctx); err != nil {
+			return err
+		}
+	}
+	p := c.src.progress()
+	f := workerapi.Forecast{
+		Ends: c.ending(p.BlackoutGuess), Blackout: p.BlackoutGuess, Rounds: dryRounds + 1, Took: time.Since(begun) + p.Expected.Link,
+		WireBytes: p.WireBytes, Rate: p.Rate,
+	}
+	c.src.publish("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
+	return nil
+}
+
+// stopProgram shuts the program down. The downtime counts from the request to stop, because a program that is shutting
+// down refuses its clients.
+func (c *coldSource) stopProgram(ctx context.Context) error {
+	c.src.liftLimit()
+	begun := time.Now()
+	c.src.setFrozen(begun)
+	err := c.src.tree.Program().Stop(ctx, c.src.req.Options.FreezeDeadline)
+	c.src.log.Info("the program was stopped", "took", time.Since(begun), "error", err)
+	if err == nil && !c.src.lendsAddress() {
+		err = c.src.tree.Network().Fence(ctx)
+	}
+	return errs.Wrap(err, "stop %s", c.src.req.Spec.Name)
+}
+
+// sendLastFiles sends what the program has changed since the last round. Nothing writes any more.
+func (c *coldSource) sendLastFiles(ctx context.Context) error {
+	if err := c.src.set.waitStopped(ctx); err != nil {
+		return err
+	}
+	return c.src.files.sendLast(ctx, mirror.Still, time.Now())
+}
+
+func (*coldSource) keep(context.Context) error {
+	return errs.New(errs.Failed, "a cold move has no processes to keep")
+}

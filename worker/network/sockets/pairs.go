@@ -1,0 +1,67 @@
+package sockets
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"drover/internal/errs"
+	"drover/internal/linux/sockopt"
+)
+
+// The code in pairs*.go moves the unix connections between the trees of a set, a group of workloads that move together.
+//
+// CRIU restores a connection only if one dump has both ends. So InspectPairs and PairSight.Ends describe the ends while all
+// trees are frozen, and CRIU dumps each without its peer, with the data that waits in it. On the target, ConnectPairs makes
+// the connections anew, and each restore inherits its ends. Nothing changes on the source, so a rollback loses nothing.
+//
+// Data in a connection that is not accepted yet cannot be read. Order lets the servers accept such connections before
+// they freeze.
+
+// endsImage lists a tree's ends among its images, if it has any. mostRead bounds what is read of it, in bytes.
+const (
+	endsImage = "drover-pairs.img"
+	mostRead  = 256 << 20
+)
+
+// PairEnd is one tree's end of a connection with another tree.
+type PairEnd struct {
+	Inode uint32 `json:"inode"`
+	Peer  uint32 `json:"peer"`
+	Kind  int    `json:"kind"`           // SOCK_STREAM or SOCK_SEQPACKET
+	Name  []byte `json:"name,omitempty"` // see socktab.UnixName
+	// Accepted says that the name is that of a listener.
+	Accepted    bool         `json:"accepted,omitempty"`
+	PeerUser    sockopt.User `json:"peer_user"`
+	NonBlocking bool         `json:"non_blocking,omitempty"`
+	Shutdown    uint8        `json:"shutdown,omitempty"` // see socktab.Unix
+	Options     []pairOption `json:"options,omitempty"`
+}
+
+// WritePairs adds a tree's ends to its images.
+func WritePairs(images string, ends []PairEnd) error {
+	if len(ends) == 0 {
+		return nil
+	}
+	text, err := json.Marshal(ends)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(images, endsImage), text, 0o600)
+	}
+	return errs.WrapAs(errs.Failed, err, "write %s", endsImage)
+}
+
+// readPairs returns the ends in a tree's images.
+func readPairs(images string) (ends []PairEnd, err error) {
+	f, err := os.Open(filepath.Join(images, endsImage))
+	if err == nil {
+		defer f.Close()
+		err = json.NewDecoder(io.LimitReader(f, mostRead)).Decode(&ends)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, errs.New(errs.Invalid, "read %s: %w", endsImage, err).WithNext("migrate again")
+	}
+	return ends, nil
+}

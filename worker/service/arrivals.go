@@ -1,0 +1,177 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/attached"
+	"drover/worker/host"
+	"drover/worker/probe"
+	"drover/worker/records"
+)
+
+// This file checks that a workload works after a move or a recovery has brought it to this host: its service manager
+// has it, its sockets and jobs are on, and it serves the ports that it had.
+//
+// The check is due while the workload's record says what to expect. It ends when all has been found in order once, or with
+// `drover continue`. Until then its faults are among the host's problems. It changes nothing: the packages services and
+// attached keep trying to repair their parts. Start with Checker.
+
+const (
+	// reportAfter is how long a fault lasts before it is a problem of the host. A program may still be starting.
+	reportAfter = 3 * host.DriftEvery
+	lookEvery   = 100 * time.Millisecond
+	// mostNamed is how many ports or jobs a fault names.
+	mostNamed = 5
+)
+
+// Checker checks the workloads that have come to a host.
+type Checker struct {
+	Registry *Registry
+	Records  *records.Store
+	Attached *attached.Controller
+}
+
+// watched is what one watcher remembers of a workload between two looks.
+type watched struct {
+	ports probe.Watch
+	since time.Time // of its faults
+}
+
+// Await returns a workload's faults as soon as there is none, or else those that remain after a time.
+func (c *Checker) Await(ctx context.Context, name string, within time.Duration) (faults []reason.Reason) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var w watched
+	for {
+		found, isOver := c.look(ctx, name, &w)
+		if ctx.Err() == nil { // else the look may be incomplete
+			faults = found
+		}
+		if isOver || !wait.Sleep(ctx, lookEvery) {
+			return faults
+		}
+	}
+}
+
+// Check returns the check for host.DriftBoard.Watch.
+func (c *Checker) Check() func(context.Context) []reason.Reason {
+	all := map[string]*watched{}
+	return func(ctx context.Context) (problems []reason.Reason) {
+		before := all
+		all = map[string]*watched{}
+		for _, r := range c.Records.All() {
+			if !r.Expected.IsDue {
+				continue
+			}
+			w := before[r.Spec.Name]
+			if w == nil {
+				w = &watched{since: time.Now()}
+			}
+			faults, _ := c.look(ctx, r.Spec.Name, w)
+			if len(faults) == 0 {
+				continue
+			}
+			all[r.Spec.Name] = w
+			if time.Since(w.since) >= reportAfter {
+				problems = append(problems, faults...)
+			}
+		}
+		return problems
+	}
+}
+
+// look returns a workload's present faults. isOver says that there is nothing to wait for.
+func (c *Checker) look(ctx context.Context, name string, w *watched) (faults []reason.Reason, isOver bool) {
+	r := c.Records.Get(name)
+	if !r.Expected.IsDue || r.State != workload.Running { // its state tells about one that does not run
+		return nil, !r.Expected.IsDue || !r.StartDue && r.State != workload.Starting
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	isKnown := true
+	for _, check := range []func() ([]reason.Reason, error){
+		func() ([]reason.Reason, error) { return managerFaults(ctx, r) },
+		func() ([]reason.Reason, error) { return c.jobFaults(ctx, r) },
+		func() ([]reason.Reason, error) { return portFaults(r, &w.ports) },
+	} {
+		found, err := check()
+		faults, isKnown = append(faults, found...), isKnown && err == nil
+	}
+	if len(faults) > 0 || !isKnown {
+		return faults, false
+	}
+	e := c.Registry.Entry(name)
+	_ = e.WithLock(ctx, func() error { // without the lock, the next look does it
+		if now := e.Record(); now.Epoch == r.Epoch && now.Expected.IsDue {
+			now.Expected = records.Expected{}
+			e.KeepLocked(now)
+		}
+		return nil
+	})
+	return nil, true
+}
+
+func fault(r records.Record, what string) reason.Reason {
+	return reason.New(reason.ArrivalFaulty, "%s has arrived, but %s", r.Spec.Name, what)
+}
+
+// managerFaults reports a service that its manager does not supervise.
+func managerFaults(ctx context.Context, r records.Record) ([]reason.Reason, error) {
+	mayLackUnit := slices.Contains(r.Spec.Accepted, "unit:"+r.Service.Name) && !r.Service.Returns
+	if r.Service.Name == "" || mayLackUnit {
+		return nil, nil
+	}
+	now, err := r.Service.Now(ctx)
+	if err != nil || now.Up && !r.Service.Returns {
+		return nil, err
+	}
+	return []reason.Reason{
+		fault(r, r.Service.String()+" does not supervise it, so nothing would restart it").
+			WithCommand("see on its host why: journalctl -u drover-worker; if that is intended: drover continue %s", r.Spec.Name),
+	}, nil
+}
+
+func (c *Checker) jobFaults(ctx context.Context, r records.Record) ([]reason.Reason, error) {
+	off, err := c.Attached.JobsOff(ctx, r.Spec.Name)
+	if err != nil || len(off) == 0 {
+		return nil, err
+	}
+	return []reason.Reason{
+		fault(r, "these of its sockets and jobs are off: "+some(off)).
+			WithCommand("see on its host why: systemctl --failed, journalctl -u drover-worker; if that is intended: drover continue %s", r.Spec.Name),
+	}, nil
+}
+
+func portFaults(r records.Record, w *probe.Watch) (faults []reason.Reason, err error) {
+	if len(r.Expected.Ports) == 0 {
+		return nil, nil
+	}
+	closed, stuck, err := w.Look(append([]int{r.Pid}, r.Pids()...), r.Expected.Ports)
+	add := func(what string, ports []probe.Port) {
+		var names []string
+		for _, p := range ports {
+			names = append(names, p.String())
+		}
+		if len(names) > 0 {
+			faults = append(faults, fault(r, what+" "+some(names)).
+				WithCommand("drover logs %s may say why; if that is intended: drover continue %[1]s", r.Spec.Name))
+		}
+	}
+	add("no longer listens on", closed)
+	add("does not accept the clients that wait at", stuck)
+	return faults, err
+}
+
+// some lists the first few names.
+func some(names []string) string {
+	if len(names) > mostNamed {
+		names = append(slices.Clip(names[:mostNamed]), "and more")
+	}
+	return strings.Join(names, ", ")
+}

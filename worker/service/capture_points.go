@@ -1,0 +1,250 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"drover/engine"
+	"drover/engine/track"
+	"drover/internal/errs"
+	"drover/internal/linux/freezer"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/files/volumes"
+	"drover/worker/points"
+	"drover/worker/records"
+	"drover/worker/snapshot"
+	"drover/worker/tree"
+)
+
+// Tracking makes a tracker of a tree's memory.
+type Tracking func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
+
+// Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
+// points.Guard.Suspend.
+type Taker struct {
+	*snapshot.Points
+	capturer *Capturer
+	e        *Entry
+	// nextSearch is when the tree's directories are searched for again.
+	nextSearch time.Time
+	nextDoctor time.Time // see checkStillUndumpable
+}
+
+// PointsOf returns a Taker for a workload's restore points.
+func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+	e, err := ca.Registry.Listed(name)
+	if err != nil {
+		return nil, errors.Join(err, points.ErrOver)
+	}
+	r := e.Record()
+	if err := r.MayChange("take a point of"); err != nil {
+		return nil, err
+	}
+	switch r.State {
+	case workload.Running:
+	case workload.Stopped:
+		return nil, errs.New(errs.Conflict, "service %s is stopped: points are taken when it runs", name)
+	default:
+		return nil, errs.New(errs.Conflict, "service %s is %s: %w", name, r.State, points.ErrOver)
+	}
+	if err := ca.Fit(); err != nil {
+		return nil, err
+	}
+	if err := ca.Here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
+		return nil, err
+	}
+	// No tracker can attach while a lazy restore is still filling in the tree's memory.
+	_ = snapshot.FillerOf(ca.Here, name).Filled(ctx) // it fails if there is no filler
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(ca.Attached.Protect(ctx, name), ca.Services.Pin(ctx, name)); err != nil {
+		return nil, err
+	}
+	if err := e.WithLock(ctx, func() (err error) { r, err = ca.refreshLocked(ctx, e); return err }); err != nil {
+		return nil, err
+	}
+	if r, err = ca.withFound(ctx, r, true); err != nil {
+		return nil, err
+	}
+	t := &Taker{capturer: ca, e: e}
+	if t.Points, err = ca.newPoints(ctx, e, r, tracking); err != nil {
+		return nil, err
+	}
+	t.Sharers = t.sharers
+	ca.copied.Store(name, volumes.MemberOf(r.Spec, ""))
+	return t, nil
+}
+
+// newPoints begins to track r's tree, or only its files if it cannot be dumped.
+func (ca *Capturer) newPoints(ctx context.Context, e *Entry, r records.Record, tracking Tracking) (*snapshot.Points, error) {
+	s := ca.subject(ctx, r)
+	thawed := func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) }
+	why, err := ca.whyFilesOnly(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if why != "" {
+		return snapshot.NewFilePoints(s, why, thawed)
+	}
+	src, err := ca.Mover.TreeOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	tracker, err := tracking(ctx, "", src)
+	if err != nil {
+		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", e.Name, err)
+	}
+	return snapshot.NewPoints(s, tracker, thawed)
+}
+
+// Close implements points.Taker.
+func (t *Taker) Close() {
+	t.Points.Close()
+	t.capturer.copied.Delete(t.e.Name)
+}
+
+// Take implements points.Taker. with freezes the members of a set at one instant. If one tree's freeze has to be
+// repeated, those of all are.
+func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
+	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
+		return taken, err
+	}
+	if err := t.checkStillUndumpable(ctx); err != nil {
+		return taken, err
+	}
+	own := &turn{taker: t, with: with}
+	defer own.end()
+	if err := t.Begin(ctx, out, own.ready); err != nil || own.err != nil {
+		return taken, cmp.Or(err, own.err)
+	}
+	var m snapshot.Manifest
+	err = t.Retry(ctx, func() (err error) {
+		with.Rest(ctx)
+		taken, err = t.Freeze(ctx, with, &m)
+		return err
+	})
+	t.noteFailure(err)
+	if own.end(); err == nil {
+		err = t.Send(ctx, &m, out)
+		taken.Stops, taken.Stopped = t.Stops()
+		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
+		taken.Contents.Memory = workload.Rebuilt(t.e.Status().Memory())
+	}
+	if err == nil {
+		err = t.checkFound(ctx)
+	}
+	return taken, err
+}
+
+// Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets
+// m.
+func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
+	e := t.e
+	unlock, err := e.Lock(ctx)
+	if err != nil {
+		return taken, err
+	}
+	defer unlock()
+	tellOthers := sync.OnceFunc(func() { with.Failed(err) })
+	defer func() {
+		if err != nil {
+			tellOthers()
+		}
+	}()
+	r, err := t.same(ctx)
+	if err != nil {
+		return taken, err
+	}
+	dir, err := t.NewDir()
+	if err != nil {
+		return taken, err
+	}
+	defer dir.Close()
+	var options engine.Options
+	if !t.FilesOnly() {
+		options, err = t.capturer.Dumper.Options(ctx, r)
+	}
+	if err != nil {
+		return taken, err
+	}
+	defer t.capturer.Execs.Pause(ctx, e.Name)()
+	resume, err := t.capturer.Outputs.PauseInputLocked(e, t.First(), &taken)
+	if err != nil {
+		return taken, err
+	}
+	defer func() { err = resume(err) }()
+	var hold engine.Hold
+	hold, *m, err = t.dumpWith(ctx, with, r, dir, options, &taken)
+	var stats engine.Stats
+	if err == nil {
+		stats, err = snapshot.Commit(ctx, hold)
+	}
+	if err == nil {
+		err = t.capturer.Here.Keeper(e.Name).Forget(ctx)
+	}
+	if err != nil {
+		tellOthers() // they may be paused, and must not wait until this tree has resumed
+		return taken, errors.Join(err, t.capturer.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {}))
+	}
+	taken.Pause = stats.Frozen
+	return taken, nil
+}
+
+// same returns the current record. It fails unless the taker's original tree is still running.
+func (t *Taker) same(ctx context.Context) (records.Record, error) {
+	r, err := t.capturer.Dumper.PrepareLocked(ctx, t.e, "take a point of")
+	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
+		err = errs.New(errs.Conflict, "service %s is %s, or has been restarted meanwhile", r.Spec.Name, r.State)
+	}
+	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output is released only by points, even in a shutdown
+		err = errs.New(errs.Conflict, "service %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
+	}
+	if err == nil {
+		err = r.CheckNamed(t.Record.Spec.Named())
+	}
+	if err == nil {
+		err = r.AddFound(t.Record.Spec.Found())
+	}
+	return r, err
+}
+
+// isStopping reports whether drover or the service manager has begun to end r's tree.
+func isStopping(ctx context.Context, r records.Record) bool {
+	if r.Stopping != "" || r.Service.Name == "" || r.Service.Disarmed {
+		return r.Stopping != ""
+	}
+	now, err := r.Service.Now(ctx)
+	return err == nil && (now.Ordered || now.Settling)
+}
+
+// errFrozen says why a restore point is not taken.
+var errFrozen = errs.New(errs.Conflict, "the service is frozen: its lease has ended")
+
+// whileThawed returns a context that ends with errFrozen once the tree is frozen because its failover lease has run
+// out. A memory tracker would otherwise wait for each frozen thread in turn. Meanwhile the hosts that store the
+// workload's points could not accept any from its next owner.
+func (ca *Capturer) whileThawed(ctx context.Context, e *Entry) (context.Context, func()) {
+	group := e.Record().Place.Cgroup
+	if _, leased := freezer.Left(group); !leased {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	check := func() {
+		if freezer.Lapsed(group) || e.Record().State == workload.Fenced {
+			cancel(errFrozen)
+		}
+	}
+	check()
+	go func() {
+		for wait.Sleep(ctx, 100*time.Millisecond) {
+			check()
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}

@@ -1,0 +1,73 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/internal/model/workload"
+	"drover/worker/driver/container/manager"
+	"drover/worker/driver/kinds"
+	"drover/worker/records"
+)
+
+// Boots reports whether an enabled unit would start r's project at a boot.
+func (c *projectController) Boots(ctx context.Context, r records.Record) bool {
+	if r.ProjectName() == "" {
+		return false
+	}
+	unit, _ := c.Attached.ProjectUnit(r.ProjectName())
+	d, err := unit.Describe(ctx)
+	return d.Enabled || unit.Enabled && (unit.Unwritten || err != nil)
+}
+
+// AfterBoot reports whether a member is to start after a boot, whatever docker says: a shutdown may have removed its
+// container. A unit also starts a project that was down before, so r is then marked as lost with the host.
+func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bool {
+	if !c.Boots(ctx, *r) {
+		return r.ProjectName() != "" && r.State == workload.Lost && r.Service.Pinned && r.Service.Boots
+	}
+	wasDown := !slices.ContainsFunc(c.Here.Store.Members(r.ProjectName()), func(m records.Record) bool { return m.State != workload.Exited || m.StartDue })
+	if wasDown && r.Stopping == "" && r.Service.Pinned {
+		r.State, r.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
+	}
+	return true
+}
+
+// isUnconfirmed reports whether a protected member had ended before the last boot, which has retired the project's compose
+// files in its name too. Such a member does not ask the cluster for its owner.
+func (c *projectController) isUnconfirmed(r records.Record) bool {
+	return r.State == workload.Exited && r.Service.Pinned && r.Boot != c.Registry.Boot && r.Stopping != records.Relinquished
+}
+
+// confirmEnded gives compose the unconfirmed members back, once the cluster has confirmed another member.
+func (c *projectController) confirmEnded(ctx context.Context, members []records.Record) {
+	boot := c.Registry.Boot
+	if !slices.ContainsFunc(members, func(m records.Record) bool {
+		return m.Service.Pinned && m.Boot == boot && (m.State == workload.Running || m.StartDue)
+	}) {
+		return
+	}
+	for _, m := range members {
+		if !c.isUnconfirmed(m) {
+			continue
+		}
+		e := c.Registry.Entry(m.Spec.Name)
+		err := e.WithLock(ctx, func() error {
+			r := e.Record()
+			if !c.isUnconfirmed(r) || r.Settled != boot {
+				return nil
+			}
+			if r.Boot, r.Migration, r.Role, r.Uncleared = boot, "", "", false; r.Stopping == "" {
+				r.Service.MarkReturn()
+			}
+			if err := manager.ReinstateStarts(kinds.Driver(r.Spec).Guard.Guarded(r)); err != nil {
+				return err
+			}
+			return c.Here.Store.Put(r)
+		})
+		if c.Supervise(e); err != nil {
+			c.Here.Log.Warn("cannot give a service back to compose; retrying", "workload", e.Name, "error", err)
+		}
+	}
+}

@@ -1,0 +1,274 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/driver/kinds"
+	"drover/worker/driver/supervisor"
+	"drover/worker/records"
+	"drover/worker/resources"
+	"drover/worker/tree/cgroup"
+)
+
+// A workload outlasts its trees. While this host may start another (records.Record.Armed), a goroutine waits for it: it
+// finds the one that the service manager starts, or starts one by the restart policy. The epoch stays.
+
+const (
+	// pollEvery is how often an ended workload is checked. Its manager is asked that often only if there is a sign of
+	// a start, and otherwise every askEvery.
+	pollEvery = 100 * time.Millisecond
+	askEvery  = 10 * time.Second
+)
+
+// AwaitNext waits in the background for the next tree of e, if the last one has ended. Call it after each change that
+// may allow a start. At most one task runs for a workload; a call makes that task check once more before it ends.
+func (fo *Follower) AwaitNext(e *Entry) {
+	wakeups := fo.wakeups.Of(e)
+	if !e.Record().HasEnded() || fo.Here.Drill || wakeups.Add(1) > 1 {
+		return
+	}
+	ctx := fo.Registry.Context()
+	fo.Registry.Go(func() {
+		for w := (&waiter{follower: fo, e: e}); ; {
+			calls := wakeups.Load()
+			if w.poll(ctx) && wait.Sleep(ctx, w.pause()) { // managers send no event for a unit that they have unloaded
+				continue
+			}
+			if wakeups.CompareAndSwap(calls, 0) {
+				return
+			}
+		}
+	})
+}
+
+// waiter waits for one workload's next tree.
+type waiter struct {
+	follower  *Follower
+	e         *Entry
+	asked     time.Time
+	now       supervisor.Now // what the service manager answered at the time asked
+	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
+	dueSince  time.Time      // when it began to wait for the addresses of other services
+	populated bool           // the service's cgroup had processes at the last poll
+	fails     string         // why the last poll has failed
+}
+
+// pause returns the time until the next poll. It is longer after a failure, and for containers: asking podman takes a
+// tenth of a second.
+func (w *waiter) pause() time.Duration {
+	if w.fails != "" || w.e.Record().Spec.IsContainer() { // asking its manager is costly
+		return 5 * pollEvery
+	}
+	return pollEvery
+}
+
+// poll takes the workload one step towards its next tree, and reports whether to poll again.
+func (w *waiter) poll(ctx context.Context) (again bool) {
+	fo, e := w.follower, w.e
+	err := e.WithLock(ctx, func() (err error) {
+		if again, err = true, fo.HandleBootLocked(ctx, e); err != nil {
+			return err
+		}
+		r, tick := e.Record(), restart.Tick{Now: time.Now()}
+		do := r.Apply(fo.Registry.Boot, tick)
+		if do == restart.AskLease {
+			tick.Leased = restart.Is(fo.Leased(e.Name))
+			do = r.Apply(fo.Registry.Boot, tick)
+		}
+		switch do {
+		case restart.Nothing:
+			again = false
+		case restart.PollManager:
+			return w.pollManager(ctx, r)
+		case restart.StartCommand:
+			fo.StartCommandLocked(ctx, e, r)
+		}
+		return nil
+	})
+	was := w.fails
+	if w.fails = ""; err != nil && ctx.Err() == nil {
+		if w.fails = "it cannot be followed through its restart: " + err.Error(); w.fails != was {
+			fo.Log.Error("cannot follow a workload's next tree; retrying", "workload", e.Name, "error", err)
+		}
+	}
+	if w.fails != was {
+		e.SetTrouble(w.fails)
+	}
+	return again
+}
+
+// HandleBootLocked decides, once in each boot, whether an ended workload starts again; see restart.HostBooted.
+func (fo *Follower) HandleBootLocked(ctx context.Context, e *Entry) error {
+	r := e.Record()
+	if !r.RestartState(fo.Registry.Boot).AwaitsBootDecision() {
+		return nil
+	}
+	boots := false
+	if r.Service.Name != "" {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		now, err := r.Service.Now(asking)
+		if err != nil {
+			return err
+		}
+		if now, err = fo.pinReplacement(ctx, &r, now); err != nil {
+			return err
+		}
+		asking, cancel = context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		boots = fo.Projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
+	}
+	r.Apply(fo.Registry.Boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
+	e.KeepLocked(r)
+	return nil
+}
+
+// pollManager follows the tree that a service's manager has started, or notes whether one is coming.
+func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
+	fo, e := w.follower, w.e
+	runs := fo.Projects.Runs(ctx, r)
+	if w.awaitsAddresses(r) || !w.signOfStart(r) && !runs {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if w.now, err = r.Service.Now(asking); err != nil {
+		return err
+	}
+	w.asked = time.Now()
+	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.IsContainer()}
+	event.Manager.Up = event.Manager.Up || runs // compose has created it anew
+	for {
+		switch r.Apply(fo.Registry.Boot, event) {
+		case restart.TakeAddress:
+			if err := fo.TakeAddress(ctx, r.Spec); err != nil {
+				return err
+			}
+			r.AddressKept = fo.Registry.Boot
+			if e.KeepLocked(r); r.StartDue {
+				w.addressed = time.Now()
+				return nil // the manager's answer is out of date by now
+			}
+		case restart.AttachTree:
+			if err := fo.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+				return err
+			}
+			event.NoTree, event.Now = true, time.Now()
+		case restart.StartService:
+			w.addressed = time.Time{}
+			var failed *restart.StartFailed
+			if handled, err := w.start(ctx, r); handled {
+				return err
+			} else if err != nil {
+				failed = &restart.StartFailed{At: time.Now().UTC(), Why: err.Error()}
+			}
+			event.Start = restart.Is(failed)
+		case restart.Save:
+			e.KeepLocked(r)
+			return nil
+		default:
+			return nil
+		}
+	}
+}
+
+// awaitsAddresses reports whether a start that is due has to wait for the addresses that other services get after a boot.
+// A member of a set may bind the address of another.
+func (w *waiter) awaitsAddresses(r records.Record) bool {
+	const within = 15 * time.Second
+	if !r.StartDue || r.Spec.Address != "" {
+		w.dueSince = time.Time{}
+		return false
+	}
+	boot, isAwaited := w.follower.Registry.Boot, false
+	for _, other := range w.follower.Here.Store.Others(r.Spec.Name) {
+		if other.Spec.Address != "" && other.Spec.Kind == workload.Adopt && other.Listed() {
+			w.addressed = time.Now()
+			isAwaited = isAwaited || other.AddressKept != boot && (other.StartDue || other.RestartState(boot).AwaitsBootDecision())
+		}
+	}
+	w.dueSince = cmp.Or(w.dueSince, time.Now())
+	return isAwaited && time.Since(w.dueSince) < within
+}
+
+// start has r's manager start its service. handled says that there is nothing to record: it has to wait for another
+// service, or its new tree is followed already.
+func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err error) {
+	if w.follower.Services.StartsLater(ctx, r) {
+		return true, nil
+	}
+	if err := resources.CheckData(r); err != nil {
+		return false, err
+	}
+	if r.ProjectName() == "" {
+		return false, r.Service.Start(ctx)
+	}
+	if waits, err := w.follower.Projects.Start(ctx, r); waits || err != nil {
+		return waits, err
+	}
+	if err := w.follower.attachNext(ctx, w.e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+		return true, err
+	}
+	return false, nil
+}
+
+// signOfStart reports whether the service may be starting, so that it is worth asking its manager now.
+func (w *waiter) signOfStart(r records.Record) bool {
+	group := r.Place.Cgroup
+	if w.now.Cgroup != "" {
+		group = filepath.Join(w.follower.Here.Mount, w.now.Cgroup)
+	}
+	was, since := w.populated, time.Since(w.asked)
+	w.populated = cgroup.Group(group).Populated() // it stays so if the last tree has left processes behind
+	return r.StartDue || r.End.Restarts() || w.now.Settling || w.fails != "" || since > askEvery || w.populated && (!was || since > time.Second)
+}
+
+// attachNext puts the tree that a service's manager has started under a keeper. It fails with errs.NotFound if there is
+// none. The record names the tree only afterwards, so that no clean-up after a crash can kill it.
+func (fo *Follower) attachNext(ctx context.Context, e *Entry, old records.Record) error {
+	if err := fo.Here.EndKeeper(ctx, e.Name); err != nil { // the last worker may have died after starting one
+		return err
+	}
+	var u resources.Undo
+	defer u.Run(ctx, fo.Log)
+	r := old.Next(fo.Registry.Boot)
+	last := *old.End
+	if r.Last = &last; last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
+		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
+	}
+	r.Place.Foreign = old.Place.Foreign
+	if err := kinds.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, &r, &u); err != nil {
+		return err
+	}
+	u.Keep()
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	e.KeepLocked(r)
+	fo.Follow(e)
+	fo.Log.Info("a service has another tree", "workload", e.Name, "pid", r.Pid)
+	return nil
+}
+
+// StartCommandLocked starts the next tree of a workload that drover runs. A failure counts as a crash of that tree.
+func (fo *Follower) StartCommandLocked(ctx context.Context, e *Entry, old records.Record) {
+	r := old.Next(fo.Registry.Boot)
+	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
+	err := fo.ReplaceTreeLocked(ctx, e, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
+		defer func() { r.Restoring = nil }()
+		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, r, u)
+	})
+	if err == nil {
+		fo.Log.Info("workload started again", "workload", e.Name, "pid", e.Record().Pid)
+		return
+	}
+	fo.Log.Error("a workload could not be started again", "workload", e.Name, "error", err)
+	old.Exited = time.Now().UTC()
+	old.Apply(fo.Registry.Boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
+	e.KeepLocked(old)
+}

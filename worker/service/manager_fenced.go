@@ -1,0 +1,56 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"drover/internal/model/workload"
+	"drover/worker/driver/kinds"
+	"drover/worker/records"
+	"drover/worker/resources"
+)
+
+// The service of a fenced tree must be disarmed, or its manager would replace the tree with a second copy: after a
+// watchdog's timeout, for example. The coordinators send no more orders for such a tree, so the host itself repeats the
+// disarming until it succeeds.
+
+// isFencedButArmed reports whether r's tree is fenced, and its service is not known to be disarmed.
+func isFencedButArmed(r records.Record) bool {
+	return r.State == workload.Fenced && r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
+}
+
+// DisarmFencedLocked disarms the service of e's fenced tree, also if the record cannot be saved. After a failure the
+// guard tries again. The caller holds e's lock.
+func (sc *managerController) DisarmFencedLocked(ctx context.Context, e *Entry) error {
+	r := e.Record()
+	err := kinds.Driver(r.Spec).Guard.Relinquish(r)
+	if r.Service.Name == "" {
+		return err
+	}
+	if !r.Service.Disarmed || !r.Service.Returns { // it counts as armed until all has succeeded
+		r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, true, false
+		e.KeepLocked(r)
+	}
+	sc.BlockStarts(r)
+	if err := errors.Join(err, r.Service.Disarm(ctx)); err != nil {
+		return err
+	}
+	r.Service.Returns = false
+	e.KeepLocked(r)
+	return nil
+}
+
+// disarmFenced calls DisarmFencedLocked if r needs it.
+func (g *guard) disarmFenced(ctx context.Context, r records.Record) (err error) {
+	if !isFencedButArmed(r) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	g.tryLocking(ctx, r.Spec.Name, func(e *Entry, r records.Record) {
+		if isFencedButArmed(r) {
+			err = g.services.DisarmFencedLocked(ctx, e)
+		}
+	})
+	return err
+}

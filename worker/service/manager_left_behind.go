@@ -1,0 +1,111 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/driver/supervisor"
+	"drover/worker/files"
+	"drover/worker/records"
+	"drover/worker/resources"
+)
+
+// RearmLeftBehind lets a unit start again that has stayed disarmed since its workload left this host. The data here may
+// be old, so without req.Confirm it only reports when that was last changed. With it, the data returns to its paths.
+func (sc *managerController) RearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+	if req.Unit == "" || len(req.Unit) > 255 || strings.ContainsAny(req.Unit, "/\x00") {
+		return out, errs.New(errs.Invalid, "%.80q names no unit", req.Unit)
+	}
+	s := records.Service{Service: supervisor.Systemd(req.Unit)}
+	out.Unit = s.Name
+	var left []*Entry
+	guarded := false // a record says that the unit is disarmed, even if its drop-in is missing now
+	for _, r := range sc.Here.Store.All() {
+		switch {
+		case r.Service.Name != s.Name && r.Service.Unit != s.Name:
+		case r.State != records.Gone:
+			return out, errs.New(errs.Conflict, "%s belongs to service %s on this host", s.Name, r.Spec.Name).
+				WithNext("drover show %s", r.Spec.Name)
+		default:
+			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, sc.Registry.Entry(r.Spec.Name))
+			guarded = guarded || r.Service.Disarmed && !r.Service.Returns
+		}
+	}
+	var dirs []string
+	if out.Since, dirs, err = s.Blocked(ctx); out.Since.IsZero() && guarded {
+		out.Since = time.Now().UTC()
+	}
+	if err != nil || out.Since.IsZero() {
+		if offer, unknown := s.Offer(ctx); err == nil && unknown == nil && offer.Cgroup == "" && len(left) == 0 {
+			return out, errs.New(errs.NotFound, "this host has no unit %s", s.Name).WithNext("name the unit, not the service")
+		}
+		out.Rearmed = err == nil
+		return out, err
+	}
+	dirs = slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...))))
+	if out.Data, err = sc.LastChanges(ctx, dirs); err != nil || !req.Confirm {
+		return out, err
+	}
+	for _, e := range left {
+		unlock, err := e.Lock(ctx)
+		if err != nil {
+			return out, err
+		}
+		defer unlock()
+		r := e.Record()
+		if r.State != records.Gone {
+			return out, errs.New(errs.Conflict, "service %s is just coming back to this host", e.Name)
+		}
+		if err := resources.OutdatedOn(sc.Here).PutBack(e.Name, slices.Concat(r.OldData, dirs)); err != nil {
+			return out, err
+		}
+		r.Service = records.Service{}
+		if err := sc.Here.Store.Put(r); err != nil {
+			return out, err
+		}
+	}
+	_, err = s.Rearm(ctx)
+	err = cmp.Or(err, s.Unpin(ctx))
+	out.Rearmed = err == nil
+	return out, err
+}
+
+// LastChanges returns when a file was last written in each of the directories. For one that no workload of this host
+// uses, its outdated copy counts.
+func (sc *managerController) LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+	for _, dir := range dirs {
+		at := dir
+		if old, has := resources.OutdatedOn(sc.Here).Latest(dir); has && (!files.Exists(dir) || sc.Here.UserOf("", dir) == "") {
+			at = old.Path
+		}
+		all = append(all, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, at)})
+	}
+	return all, ctx.Err()
+}
+
+// maxNames bounds the names that lastChange reads in one directory tree.
+const maxNames = 100_000
+
+// lastChange returns when a regular file below dir was last written, zero if there is none.
+func lastChange(ctx context.Context, dir string) (newest time.Time) {
+	names := 0
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // what cannot be read does not count
+		if names++; names > maxNames || ctx.Err() != nil {
+			return fs.SkipAll
+		}
+		if err == nil && d.Type().IsRegular() {
+			if info, err := d.Info(); err == nil && info.ModTime().After(newest) {
+				newest = info.ModTime().UTC()
+			}
+		}
+		return nil
+	})
+	return newest
+}

@@ -1,0 +1,142 @@
+package service
+
+import (
+	"context"
+	"path/filepath"
+
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/worker/driver/container/manager"
+	"drover/worker/driver/kinds"
+	"drover/worker/host"
+	"drover/worker/records"
+	"drover/worker/resources"
+)
+
+// RearmLocked gives a service that is marked records.Service.Returns back to its manager, together with its tree if it
+// has one. If the manager would have restarted the service while it was disarmed, a start becomes due.
+func (sc *managerController) RearmLocked(ctx context.Context, e *Entry) error {
+	r := e.Record()
+	s := r.Service
+	if !s.Returns || r.State == workload.Fenced { // the guard disarms that one again
+		return nil
+	}
+	if r.Listed() && r.RestartState(sc.Registry.Boot).PinExpired() { // it may be recovered elsewhere, and may have no pin yet
+		r.Service.Returns = false
+		return sc.Here.Store.Put(r)
+	}
+	if err := sc.FinishStopLocked(ctx, r); err != nil {
+		return err
+	}
+	if s.Boots && s.Disarmed && r.Listed() && (!r.Place.Foreign || s.Enables) { // it has come from another host
+		if err := s.Enable(ctx); err != nil {
+			return err
+		}
+	}
+	if r.Alive() {
+		if sc.Here.Keeper(e.Name).Dumped() { // it may be paused, and a watchdog would kill it
+			return errs.New(errs.Conflict, "something is left of the last checkpoint of service %s", e.Name)
+		}
+		owns, err := sc.handToManager(ctx, e, &r)
+		if err != nil {
+			return err
+		}
+		if !owns {
+			r.Service.Returns = false
+			return sc.Here.Store.Put(r)
+		}
+	}
+	if s.Pinned = s.Pinned && r.Listed(); s.Pinned { // one that has just come has no pin yet
+		if err := s.Pin(ctx); err != nil {
+			return err
+		}
+	}
+	if err := sc.Here.InstallUnit(ctx, r); err != nil {
+		return err
+	}
+	if s.Disarmed { // Rearm then has systemd read it; else GuardData does both
+		if err := s.WriteDataCheck(e.Name, resources.DataDirs(r)); err != nil {
+			return err
+		}
+	}
+	state, err := s.Rearm(ctx)
+	if err == nil && r.HasEnded() { // its container may have been removed
+		err = manager.ReinstateStarts(kinds.Driver(r.Spec).Guard.Guarded(r))
+	}
+	if err != nil {
+		return err
+	}
+	if !s.Pinned {
+		if err := s.Unpin(ctx); err != nil {
+			return err
+		}
+	}
+	r.Apply(sc.Registry.Boot, restart.Rearmed{
+		Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted, Unrecorded: sc.unrecordedExit(ctx, e, r),
+	})
+	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
+		r.Service = records.Service{}
+	}
+	return sc.Here.Store.Put(r)
+}
+
+// unrecordedExit returns the exit of r's tree if that has ended while e was locked, and no answer otherwise.
+func (sc *managerController) unrecordedExit(ctx context.Context, e *Entry, r records.Record) (exit restart.Answer[restart.Exit]) {
+	if !r.Alive() || !resources.GonePid(r.Pid) && resources.SameProcess(r.Pid, r.Birth) {
+		return exit
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	s, err := sc.Keepers.AwaitEnd(ctx, e, r.Pid, r.Birth)
+	if err != nil { // only its first thread has ended
+		return exit
+	}
+	return restart.Is(restart.Exit{Known: s.Known, Code: s.Code, Signal: s.Signal})
+}
+
+// handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
+// manager owns the tree.
+func (sc *managerController) handToManager(ctx context.Context, e *Entry, r *records.Record) (bool, error) {
+	owns, err := r.Service.Owns(ctx, r.Pid)
+	if err != nil {
+		return false, err
+	}
+	offer, err := r.Service.Offer(ctx)
+	if err != nil || offer.Cgroup == "" || filepath.Join(sc.Here.Mount, offer.Cgroup) != r.Place.Cgroup {
+		return owns, err
+	}
+	if !owns && r.State != workload.Running { // a watchdog would kill it
+		return false, nil
+	}
+	if !owns {
+		if err := sc.Keepers.ReparentToInit(ctx, e, *r); err != nil {
+			return false, err
+		}
+		if err := r.Service.TakeOver(ctx, r.Pid); err != nil {
+			sc.notTakenOver.Store(e.Name, failedTakeOver{r.Pid, err})
+			return false, err
+		}
+		sc.notTakenOver.Delete(e.Name)
+		sc.Log.Info("a service was taken over by its manager", "workload", e.Name, "service", r.Service.Name, "pid", r.Pid)
+	}
+	r.Place.Foreign = true // the cgroup is the manager's to remove from now on
+	return true, nil
+}
+
+// failedTakeOver is the last failure to hand a tree to its manager.
+type failedTakeOver struct {
+	pid int
+	err error
+}
+
+// takeOverProblem returns the problem that r's tree runs unsupervised. The follower keeps trying meanwhile.
+func (sc *managerController) takeOverProblem(r records.Record) (reason.Reason, bool) {
+	value, _ := sc.notTakenOver.Load(r.Spec.Name)
+	failed, has := value.(failedTakeOver)
+	if !has || failed.pid != r.Pid || !r.Alive() || !r.Service.Returns {
+		return reason.Reason{}, false
+	}
+	return host.Unrepaired("the supervision of service "+r.Spec.Name+", which nothing would restart", failed.err), true
+}

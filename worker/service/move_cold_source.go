@@ -1,0 +1,188 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/driver/kinds"
+	"drover/worker/driver/supervisor"
+	"drover/worker/files"
+	"drover/worker/files/volumes"
+	"drover/worker/records"
+	"drover/worker/tree"
+)
+
+// The source of a cold move stays Migrating after its tree has ended, so nothing starts another until the verdict.
+
+const (
+	// coldPoll is how often a cold move checks a program that stops or starts. There is no event to wait for.
+	coldPoll = 10 * time.Millisecond
+	// slowPoll is the longest interval between two checks of a program that starts.
+	slowPoll = 100 * time.Millisecond
+	// resumeWithin is how long a rollback waits for the next tree.
+	resumeWithin = 30 * time.Second
+)
+
+// MayMoveCold fails if a workload's tree could not be stopped and started again on this host. It changes nothing.
+func (mv *Mover) MayMoveCold(ctx context.Context, w workload.Status) error {
+	if err := w.Spec.MayStartAnew(); err != nil {
+		return err
+	}
+	r := mv.Here.Store.Get(w.Name)
+	if !r.Alive() || r.Pid != w.Pid { // it is not adopted yet
+		return nil
+	}
+	if r.State == workload.Stopped {
+		return errs.New(errs.Refused, "service %s is stopped by a signal, and cannot shut down", w.Name).WithNext("drover continue %s", w.Name)
+	}
+	next := r.Next(mv.Registry.Boot)
+	switch {
+	case r.Service.Name != "":
+		return r.Service.MayStopAndStart(ctx)
+	case !r.Spec.Traits().Sandboxed:
+		return errs.New(errs.Refused, "no manager on this host knows how to start service %s", w.Name).WithNext("move it live")
+	}
+	return errs.Wrap(kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
+}
+
+// AcquireCold implements tree.Host.
+func (mv *Mover) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return mv.acquire(ctx, name, epoch, id, &records.Cold{})
+}
+
+// mayAcquire checks that this host can do its part in a move of r's tree. cold is nil for a live one.
+func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
+	if cold == nil {
+		return cmp.Or(mv.Fit(), mv.Here.Keeper(r.Spec.Name).MayDump(ctx, r.Watched()))
+	}
+	err := mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
+	if errors.As(err, new(*supervisor.DependentsError)) { // they may be members of its set; Stop checks that they have stopped
+		return nil
+	}
+	return err
+}
+
+// files lists the directories that go with the tree. A cold move takes only those that a restart would keep.
+func (src *sourceTree) files() files.List {
+	r := src.rec
+	if r.Cold != nil {
+		r.Pid = 0 // leaves out the process's private directories, which end with it
+		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
+	}
+	return src.driver.Inspector.Files(src.mover.Here, r)
+}
+
+// withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
+// behind. It fails if that changes the order of those that move: the target knows each by its position.
+func (src *sourceTree) withStaying(dirs []string) ([]string, error) {
+	if src.rec.Cold == nil {
+		return dirs, nil
+	}
+	kept := src.rec.Spec.Found()
+	all := slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
+	stays := func(dir string) bool { return workerapi.Volatile(workload.Volume{Host: dir, Found: true}) }
+	if !slices.Equal(slices.DeleteFunc(slices.Clone(all), stays), dirs) {
+		return nil, errs.New(errs.Conflict, "service %s has the directories %v, and is to move with %v", src.rec.Spec.Name, kept, dirs).WithNext("try again")
+	}
+	return all, nil
+}
+
+// change applies f to the record of the acquired tree, saves that and returns it.
+func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
+	err = src.e.WithLock(ctx, func() error {
+		if r = src.e.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+		}
+		if err := f(&r); err != nil {
+			return err
+		}
+		return src.mover.Here.Store.Put(r)
+	})
+	return r, err
+}
+
+// Stop implements tree.SourceProgram.
+func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
+	// other units may have come to depend on it while its files were copied
+	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() {
+		if err := s.StopsAlone(ctx); err != nil {
+			return err
+		}
+	}
+	r, err := src.change(ctx, func(r *records.Record) error {
+		switch {
+		case !r.Cold.Stops.IsZero():
+		case !rootLives(*r): // its restart policy decides, not this move
+			return errs.New(errs.Conflict, "it has ended meanwhile").WithNext("drover show %s", src.e.Name)
+		default:
+			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	switch unclean, err := src.shutDown(ctx, r); {
+	case err != nil:
+		return err
+	case unclean != "":
+		return errs.New(errs.Failed, "it has not stopped cleanly (%s), so its files may lack what it has acknowledged", unclean).
+			WithNext("%s; check its data, and repeat the move", r.Spec.WhereOutputIs("its host"))
+	}
+	_, err = src.change(ctx, func(r *records.Record) error {
+		r.ChangeCold(func(c *records.Cold) { c.Stopped = true })
+		return nil
+	})
+	return err
+}
+
+// Resume implements tree.SourceProgram.
+func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source || r.Cold.NotBegun() {
+		return src.Return(ctx, epoch)
+	}
+	src.kept.close()
+	unclean, err := src.shutDown(ctx, r)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return errs.Wrap(err, "service %s is still shutting down", src.e.Name)
+	case err != nil && rootLives(r):
+		// Return saves it
+		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })
+		return src.Return(ctx, epoch)
+	}
+	if err := src.settle(ctx, func(r *records.Record) error { return src.startAgain(ctx, r, epoch, unclean) }, "start again"); err != nil {
+		return err
+	}
+	began := time.Now()
+	src.mover.Follower.Supervise(src.e)
+	if r.Service.Name != "" || !src.mover.Leased(src.e.Name) { // else it starts once the coordinators know of its end
+		soon, cancel := context.WithTimeout(ctx, resumeWithin)
+		defer cancel()
+		src.mover.Follower.AwaitStart(soon, src.e, nil, began)
+	}
+	return nil
+}
+
+// startAgain notes that r's tree has ended, and that another is due unless the workload lives elsewhere by now. unclean
+// says what was wrong with its stop.
+func (src *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch, unclean string) error {
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	abandoned := r.IsAbandoned()
+	r.Epoch = epoch
+	r.DropAdded()
+	r.Exited = time.Now().UTC()
+	r.Apply(src.mover.Registry.Boot, restart.ColdRolledBack{Now: r.Exited, StopFailure: unclean, Abandoned: abandoned})
+	return src.mover.Follower.FreeResources(ctx, *r)
+}

@@ -1,0 +1,44 @@
+package service
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/worker/files/volumes"
+	"drover/worker/resources"
+)
+
+// ShareVolumes implements tree.SourceFiles.
+func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) error {
+	return src.e.WithLock(ctx, func() error {
+		r := src.e.Record()
+		if r.Migration != src.id || r.Role != migration.Source {
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+		}
+		r.Place.CommonVolumes = c
+		if err := resources.CheckCommonVolumes(r.Place); err != nil {
+			return err
+		}
+		return src.mover.Here.Store.Put(r)
+	})
+}
+
+// commonVolumes returns the volumes that the workload shares with others that move together with it, or nil.
+func (src *sourceTree) commonVolumes() *volumes.Common {
+	if c := src.e.Record().Place.CommonVolumes; c != nil && c.Own.Migration == src.id {
+		return c
+	}
+	return nil
+}
+
+// writers lists the processes that may write the tree's files.
+func (src *sourceTree) writers() []int {
+	pids := src.rec.Pids()
+	if c := src.commonVolumes(); c != nil {
+		for _, m := range c.Mates {
+			pids = append(pids, src.mover.Here.Store.Get(m.Name).Pids()...)
+		}
+	}
+	return pids
+}

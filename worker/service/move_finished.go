@@ -1,0 +1,29 @@
+package service
+
+import "drover/internal/model/migration"
+
+// Alive reports whether the accepted tree's root still runs.
+//
+// It withholds how the root has ended if another container of its pod has finished. The kubelet then ends the sidecars,
+// and a RECLAIM on their account would make that container do its last work twice.
+func (s *reservation) Alive() (alive bool, code *int, signal int) {
+	if alive, code, signal = s.rootState(); (signal != 0 || code != nil && *code != 0) && s.otherHasFinished() {
+		return false, nil, 0
+	}
+	return alive, code, signal
+}
+
+// otherHasFinished reports whether a container that has arrived in the same pod has exited with code 0.
+func (s *reservation) otherHasFinished() bool {
+	pod := s.rec.Spec.Traits().SetDirectory
+	for _, r := range s.mover.Here.Store.Others(s.e.Name) {
+		if pod == "" || r.Role != migration.Target || r.Spec.Traits().SetDirectory != pod {
+			continue
+		}
+		other := &reservation{e: s.mover.Registry.Entry(r.Spec.Name), id: r.Migration, client: s.mover.Here.Keeper(r.Spec.Name)}
+		if _, code, signal := other.rootState(); code != nil && *code == 0 && signal == 0 {
+			return true
+		}
+	}
+	return false
+}

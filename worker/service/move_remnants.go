@@ -1,0 +1,153 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/driver/kinds"
+	"drover/worker/files"
+	"drover/worker/files/volumes"
+	"drover/worker/keeper"
+	"drover/worker/records"
+	"drover/worker/tree"
+)
+
+// Remnants implements tree.Host.
+func (mv *Mover) Remnants() tree.Remnants { return remnants{mv} }
+
+// remnants implements tree.Remnants.
+type remnants struct{ mover *Mover }
+
+// onTarget calls f under the lock of the workload that a migration has brought here, unless there is none, or its
+// removal has begun.
+func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Entry, records.Record) error) error {
+	e := rm.mover.moved(id)
+	if e == nil {
+		return nil
+	}
+	return e.WithLock(ctx, func() error {
+		if r := e.Record(); r.Migration == id && r.Role == migration.Target && !r.Undoing {
+			return f(e, r)
+		}
+		return nil
+	})
+}
+
+// Changed implements tree.Remnants.
+func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Moment) (bool, error) {
+	e := rm.mover.moved(id)
+	if e == nil {
+		return true, nil
+	}
+	r := e.Record()
+	t := r.Spec.Traits()
+	if len(r.Spec.Shared()) > 0 || t.DurableAtVerdict && r.State != records.Reserved { // others write these files too
+		return true, nil
+	}
+	r.State = workload.Exited // a restore has moved the files from where they were received
+	list := kinds.Driver(r.Spec).Inspector.Files(rm.mover.Here, r).Persistent()
+	if t.Transient {
+		list = slices.DeleteFunc(list, func(d files.Dir) bool { return d.Number == files.Layer })
+	}
+	return list.ChangedSince(ctx, since)
+}
+
+// Files implements tree.Remnants.
+func (rm remnants) Files(id migration.ID) workerapi.FilesState {
+	e := rm.mover.moved(id)
+	if e == nil {
+		return ""
+	}
+	switch r := e.Record(); {
+	case r.Undoing:
+		return ""
+	case r.Flushed, r.Spec.Traits().DurableAtVerdict:
+		return workerapi.FilesFlushed
+	case slices.ContainsFunc(r.Place.Volumes, isMissing):
+		return workerapi.FilesMissing
+	}
+	return workerapi.FilesIncomplete
+}
+
+// isMissing reports whether a volume that has arrived is gone. A power cut can undo its arrival, and what is at its path is
+// then the host's own.
+func isMissing(v volumes.Volume) bool { return v.Brought && v.On != "" && v.Replaced() }
+
+// SetAside implements tree.Remnants.
+func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
+	here := rm.mover.Here
+	return rm.onTarget(ctx, id, func(e *Entry, r records.Record) error {
+		for _, v := range r.Place.Volumes {
+			to := v.RescuePath()
+			if to == "" || !v.Brought || v.On == "" || !files.Exists(v.Host) || isMissing(v) {
+				continue
+			}
+			if err := here.Asides.Add(e.Name, v.Host, to); err != nil {
+				return err
+			}
+			if err := v.Rescue(to); err != nil {
+				return errs.Wrap(err, "set volume %s aside", v.Host)
+			}
+			rm.mover.Log.Warn("a move was rolled back after the service had run here; its files are set aside", "workload", e.Name, "dir", to)
+		}
+		if err := here.SetRootAside(r); err != nil {
+			return err
+		}
+		r.Undoing = true
+		return here.Store.Put(r)
+	})
+}
+
+// Stay implements tree.Remnants.
+func (rm remnants) Stay(ctx context.Context, id migration.ID) error {
+	mv := rm.mover
+	return rm.onTarget(ctx, id, func(e *Entry, r records.Record) error {
+		if !r.HasEnded() {
+			return nil
+		}
+		defer mv.Attached.Confirm(ctx, e.Name, id)
+		defer mv.Local.Confirm(ctx, e.Name, id)
+		r.Apply(mv.Registry.Boot, restart.MovedIn{Crashed: canRestart(r)})
+		return mv.Here.Store.Put(r)
+	})
+}
+
+// canRestart reports whether drover can have another tree of r's workload started. Nobody knows how to start a plain
+// process, and a pod's containers are the kubelet's to restart.
+func canRestart(r records.Record) bool {
+	t := r.Spec.Traits()
+	return t.Sandboxed || r.Service.Name != "" && !t.Transient
+}
+
+// hasCrashed reports whether the tree's root is known to have ended with a failure.
+func (s *reservation) hasCrashed() bool {
+	if r := s.e.Record(); r.HasEnded() {
+		return r.ExitKnown && (r.ExitCode != 0 || r.Signal != 0)
+	}
+	_, code, signal := s.rootState()
+	return signal != 0 || code != nil && *code != 0
+}
+
+// acceptDeadLocked records a copy that was killed before Accept as this host's workload, and returns the new record.
+func (s *reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
+	r.Epoch, r.Started = r.Epoch+1, time.Now().UTC()
+	s.mover.Follower.NoteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
+	r.Uncleared = true
+	s.e.KeepLocked(r)
+	s.mover.Follower.CleanUpLocked(ctx, s.e, r)
+	return s.e.Record()
+}
+
+// KeepsImages implements tree.Remnants.
+func (rm remnants) KeepsImages(images string) bool {
+	return slices.ContainsFunc(rm.mover.Here.Store.All(), func(r records.Record) bool {
+		return r.Kept != nil && r.Kept.Images == images && r.Alive()
+	})
+}

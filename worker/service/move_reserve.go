@@ -1,0 +1,412 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/engine"
+	"drover/engine/filler"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/driver"
+	"drover/worker/driver/kinds"
+	"drover/worker/files"
+	"drover/worker/files/volumes"
+	"drover/worker/keeper"
+	"drover/worker/network/address"
+	"drover/worker/network/queue"
+	"drover/worker/probe"
+	"drover/worker/records"
+	"drover/worker/resources"
+	"drover/worker/snapshot"
+	"drover/worker/tree"
+	"drover/worker/tree/cgroup"
+)
+
+// reservation is what the target of a migration has set up for the incoming tree. It implements tree.Reservation and
+// its parts.
+type reservation struct {
+	mover  *Mover
+	e      *Entry
+	id     migration.ID
+	rec    records.Record
+	client *keeper.Client
+	hold   engine.Hold
+	*files.Receiver
+	arrival driver.Arrival
+	writing sync.Mutex // is held while files are written here
+
+	datagrams queue.Datagrams // set by ExpectDatagrams
+}
+
+// Reserve implements tree.Host. It first removes the ended copies of the workload, and of the other members of its set.
+func (mv *Mover) Reserve(
+	ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
+) (tree.Reservation, error) {
+	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
+		return nil, err
+	}
+	if err := mv.forgetEndedMembers(ctx, inv); err != nil {
+		return nil, err
+	}
+	e := mv.Registry.Entry(inv.Spec.Name)
+	unlock, err := e.Lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	old := e.Record()
+	if old.Migration == id && old.Role == migration.Target {
+		return mv.reservationOf(ctx, e, old)
+	}
+	if err := old.NotOlder(epoch); err != nil {
+		return nil, err
+	}
+	if err := mv.Fit(); err != nil && !inv.Cold {
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
+	}
+	switch {
+	case old.State == records.Reserved:
+		return nil, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", e.Name, old.Migration)
+	case old.State == workload.Fenced:
+		return nil, errs.New(errs.Conflict, "service %s left a stopped copy on this host when it moved away", e.Name).
+			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.Name)
+	case old.Alive():
+		return nil, errs.New(errs.Conflict, "service %s has a copy on this host, %s", e.Name, old.State).
+			WithNext("remove it with `drover rm --force %s`", e.Name)
+	case old.State != records.Gone:
+		if err := mv.forgetEndedLocked(ctx, e); err != nil {
+			return nil, err
+		}
+		old = e.Record()
+	}
+	s, err := mv.reserve(ctx, e, old, inv, epoch, id, c)
+	if err != nil {
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
+	}
+	return s, nil
+}
+
+// reserve creates a reservation in place of the record old. It stores the record before it makes anything, so that the
+// next worker can clean up after a crash. The caller holds e's lock.
+func (mv *Mover) reserve(
+	ctx context.Context, e *Entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
+) (*reservation, error) {
+	old.Service.Returns = false // the service stays disarmed for the incoming tree
+	r := records.Record{
+		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: mv.Registry.Boot,
+		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
+		Began: inv.Started, Packages: inv.Packages,
+	}
+	r.Probation = r.Spec.Restart != "" || r.Spec.Traits().Sandboxed && !inv.Cold
+	r.Expected.Ports = probe.Lasting(inv.Served())
+	r.Place = resources.Awaited(inv.SingleFiles, c)
+	d := kinds.Driver(r.Spec)
+	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
+		return nil, err
+	}
+	if err := resources.MayUse(r.Place); err != nil {
+		return nil, err
+	}
+	lacking, err := resources.LinksOn(mv.Here).Check(ctx, r.Spec, inv.Links)
+	if err != nil {
+		return nil, err
+	}
+	if !inv.Cold {
+		planPids(mv.Log, &r, inv.HostPids())
+	} else if err := expectCold(&r, inv); err != nil {
+		return nil, err
+	}
+	var u resources.Undo
+	defer u.Run(ctx, mv.Log)
+	u.Add(func(context.Context) error {
+		mv.Follower.PutBackLocked(e, old, r.Service)
+		return nil
+	})
+	u.Add(func(ctx context.Context) error { return mv.Follower.Destroy(ctx, r, resources.MoveAway) })
+	if err := mv.Here.Store.Put(r); err != nil {
+		return nil, err
+	}
+	if err := mv.Access.Arrive(ctx, r.Spec, inv.Firewall, inv.SetAddresses); err != nil {
+		return nil, err
+	}
+	if r.Service.Arrives {
+		if err := cmp.Or(r.Service.Disarm(ctx), checkNotRunning(ctx, r)); err != nil {
+			return nil, err
+		}
+	}
+	if err := resources.MakeVolumeParents(&r.Place, inv.Access); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.ReceiveCommonVolumes(ctx, &r, func() error { return mv.Here.Store.Put(r) }); err != nil {
+		return nil, err
+	}
+	if _, err := resources.LinksOn(mv.Here).Make(&r, lacking, inv.Access); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.Store.Put(r); err != nil { // record drover's directories before filling them
+		return nil, err
+	}
+	if _, err := d.Target.Prepare(ctx, mv.Here, &r); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.AwaitPrograms(&r, inv.Mounts); err != nil {
+		return nil, err
+	}
+	mv.Here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the pause
+	if err := mv.Here.MakeImages(e.Name); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.Store.Put(r); err != nil {
+		return nil, err
+	}
+	mv.Servers.Arrive(e.Name, inv.Servers, slices.Collect(maps.Keys(inv.Members)))
+	s, err := mv.reservationOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	u.Keep()
+	return s, nil
+}
+
+// reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
+func (mv *Mover) reservationOf(ctx context.Context, e *Entry, r records.Record) (*reservation, error) {
+	d := kinds.Driver(r.Spec)
+	s := &reservation{mover: mv, e: e, id: r.Migration, rec: r, client: mv.Here.Keeper(e.Name), arrival: d.Target.Arrive(mv.Here, r)}
+	if s.Receiver = (&files.Receiver{Workload: e.Name, List: d.Inspector.Files(mv.Here, r)}); r.Spec.Traits().OwnTmpfs {
+		s.Staging = mv.Here.Staging(e.Name)
+	}
+	if _, err := mv.Here.Spawn(ctx, r.Spec, r.Place); err != nil {
+		return nil, err
+	}
+	var err error
+	if s.hold, err = s.client.HoldOf(ctx, true); err != nil {
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
+	}
+	return s, nil
+}
+
+func (s *reservation) Process() tree.TargetProcess     { return s }
+func (s *reservation) Filler() tree.Filler             { return s }
+func (s *reservation) Files() tree.TargetFiles         { return s }
+func (s *reservation) Container() tree.TargetContainer { return s }
+func (s *reservation) Program() tree.TargetProgram     { return s }
+
+func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
+func (s *reservation) Options() engine.Options { return s.arrival.Options() }
+func (s *reservation) Hold() engine.Hold       { return s.hold }
+func (s *reservation) Images() string          { return s.mover.Here.Images(s.e.Name) }
+
+// NetNS implements tree.TargetProcess.
+func (s *reservation) NetNS() string {
+	return kinds.Driver(s.rec.Spec).Inspector.NetNS(s.mover.Here, s.rec)
+}
+
+func (s *reservation) Engine() engine.Engine {
+	return driver.RestoreEngine(s.mover.Here, s.rec, s.arrival, s.client, nil)
+}
+
+func (s *reservation) Inherit() map[string]string {
+	if path := s.mover.Here.Address(s.rec.Spec).NetNS(); path != "" {
+		return map[string]string{driver.NetKey: path}
+	}
+	return nil
+}
+
+// Kill implements tree.TargetProcess.
+func (s *reservation) Kill(ctx context.Context) error {
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target || r.Place.Cgroup == "" {
+		return nil
+	}
+	return keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
+}
+
+// Accept implements tree.Reservation. epoch is that of the verdict.
+func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
+	unlock, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.e.Name)
+	}
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	if r.Cold != nil {
+		return s.acceptStartedLocked(ctx, r, epoch)
+	}
+	first, crashed := r.State == records.Reserved, false
+	if first {
+		st, err := s.client.State(ctx)
+		if err != nil {
+			return err
+		}
+		if st.Pid != pid {
+			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.e.Name, st.Pid, pid)
+		}
+		r.Epoch, r.Started, r.Barred = epoch, time.Now().UTC(), nil
+		r.Runs(pid, st.Birth, stopped)
+		crashed = st.Exited && (st.Signal != 0 || st.Known && st.Code != 0)
+		s.followDatagrams()
+	}
+	// Unfence before saving, because the tree is unreachable until then. A restarted worker repeats both. A tree that has
+	// crashed stays fenced: this host would reset the connections that the source is about to take back.
+	if !crashed {
+		if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if first {
+		s.mover.Follower.Follow(s.e)
+	}
+	// The tree runs: what follows is tidying up.
+	if err := s.LeaveTmpfs(ctx); err != nil {
+		s.mover.Log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.e.Name, "error", err)
+	}
+	if err := s.mover.Here.RemoveImages(s.e.Name); err != nil {
+		s.mover.Log.Error("cannot remove a moved workload's images", "workload", s.e.Name, "error", err)
+	}
+	s.rec = r
+	return nil
+}
+
+// rootState reports whether the accepted tree's root still runs, or else how it has ended.
+func (s *reservation) rootState() (alive bool, code *int, signal int) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Pid == 0 {
+		return false, nil, 0
+	}
+	known := func(known bool, code int) *int {
+		if !known {
+			return nil
+		}
+		return &code
+	}
+	st, err := s.client.State(ctx)
+	switch {
+	case err == nil && st.Pid == r.Pid && st.Exited:
+		return false, known(st.Known, st.Code), st.Signal
+	case err == nil && st.Pid == r.Pid:
+		return true, nil, 0
+	case r.State == workload.Exited:
+		return false, known(r.ExitKnown, r.ExitCode), r.Signal
+	}
+	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid), nil, 0
+}
+
+// Discard removes the reservation and its tree, even an accepted one. Idempotent.
+func (s *reservation) Discard(ctx context.Context) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	unlock, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return nil
+	}
+	// From here on, the tree's death is not reported as a workload's exit.
+	r.State, r.Undoing = records.Reserved, true
+	if r.Cold != nil {
+		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
+	}
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if err := s.mover.endStartLocked(ctx, r); err != nil {
+		return err
+	}
+	if err := s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway); err != nil {
+		return err
+	}
+	_ = s.mover.Local.Conclude(ctx) // its check repeats that, and reports an error
+	return nil
+}
+
+// Fills implements tree.Filler.
+func (s *reservation) Fills(ctx context.Context) error {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Possible(ctx)
+}
+
+// Fill implements tree.Filler.
+func (s *reservation) Fill(ctx context.Context, memory filler.Files, eager bool) (letGo func(), err error) {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Start(ctx, s.Cgroup(), memory, eager)
+}
+
+// Filling implements tree.Filler.
+func (s *reservation) Filling() (tree.Filling, error) {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Filling()
+}
+
+// Keep implements tree.Reservation.
+func (s *reservation) Keep(ctx context.Context) error {
+	unlock, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return nil
+	}
+	if r.State == records.Reserved && r.Cold == nil {
+		if err := s.mover.unbar(r); err != nil {
+			return err
+		}
+		r.Barred = nil
+		r = s.acceptDeadLocked(ctx, r)
+	}
+	if err := s.unfenceCrashed(ctx, r); err != nil {
+		return err
+	}
+	s.mover.Here.SweepPrograms(ctx, r)
+	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
+	defer s.mover.Local.Confirm(ctx, s.e.Name, s.id)
+	r.Expected.IsDue = true
+	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
+		s.e.KeepLocked(r)
+		return nil
+	}
+	r.Apply(s.mover.Registry.Boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})
+	r.Cold, r.Service.Cold = nil, false
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
+	s.mover.Follower.Supervise(s.e)
+	return nil
+}
+
+// unfenceCrashed lifts the fence that Accept has left around a crashed tree, if its end is not recorded yet. An end that
+// is recorded after the move keeps the address as it is, for the service's next tree.
+func (s *reservation) unfenceCrashed(ctx context.Context, r records.Record) error {
+	at := s.mover.Here.Address(r.Spec)
+	if !r.Alive() || r.State == workload.Fenced || !address.IsOnlyFenced(at) {
+		return nil
+	}
+	if alive, _, _ := s.rootState(); alive {
+		return nil
+	}
+	return at.Publish(ctx)
+}

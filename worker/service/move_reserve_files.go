@@ -1,0 +1,104 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
+	"drover/worker/driver"
+	"drover/worker/files"
+	"drover/worker/files/mirror"
+	"drover/worker/records"
+	"drover/worker/resources"
+)
+
+// Wanted implements tree.TargetFiles.
+func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
+
+// Update implements tree.TargetFiles.
+func (s *reservation) Update(ctx context.Context, in io.Reader) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.Receiver.Update(ctx, in)
+}
+
+// TakeLocal implements tree.TargetFiles.
+func (s *reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	arrival, err := s.mover.Local.Receive(ctx, s.id, inv, conn)
+	if arrival != nil {
+		s.Local = arrival
+	}
+	return err
+}
+
+// Tell implements tree.TargetFiles. It also offers a volume's outdated copy or what was set aside for it, which may hold
+// similar files from an earlier move or from a package.
+func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	begun := time.Now()
+	bytes, err := mirror.Tell(ctx, conn, func(i int) (mirror.Volume, *os.File, error) {
+		d, _ := s.List.Find(i)
+		if d.Volume == nil && d.Number != files.Root {
+			return mirror.Volume{}, nil, nil
+		}
+		v, err := d.OpenCopy()
+		if err != nil {
+			return mirror.Volume{}, nil, err
+		}
+		if d.Volume == nil {
+			return v, s.mover.Here.SimilarRoot(s.rec.Spec), nil
+		}
+		open := d.Volume.OpenAside
+		if old, has := resources.OutdatedOn(s.mover.Here).Latest(d.Volume.Host); has && !d.Volume.File {
+			open = old.Open
+		}
+		aside, err := open()
+		if err != nil {
+			s.mover.Log.Warn("what was set aside for a volume is not inspected", "workload", s.e.Name, "volume", d.Host, "error", err)
+		}
+		return v, aside, nil
+	})
+	if err == nil && bytes > 0 {
+		s.mover.Log.Info("files are here from before", "workload", s.e.Name, "bytes", bytes, "took", time.Since(begun))
+	}
+	return err
+}
+
+// Sync implements tree.TargetFiles.
+func (s *reservation) Sync(ctx context.Context) error {
+	r := s.e.Record()
+	if r.Cold == nil && r.State == records.Reserved && r.Spec.IsContainer() {
+		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.e.Name)
+	}
+	if err := errors.Join(s.arrival.Sync(ctx), s.mover.Local.Sync()); err != nil {
+		return err
+	}
+	if err := s.List.Sync(ctx); err != nil || r.Cold != nil {
+		return err
+	}
+	return s.e.WithLock(ctx, func() error {
+		if r := s.e.Record(); r.Migration == s.id && r.Role == migration.Target {
+			r.Flushed = true
+			s.e.KeepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
+		}
+		return nil
+	})
+}
+
+// TakeImage implements tree.TargetContainer.
+func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
+	return s.arrival.Receive(ctx, driver.Image, conn, &s.writing)
+}
+
+// TakeRecords implements tree.TargetContainer.
+func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
+	return s.arrival.Receive(ctx, driver.Records, conn, &s.writing)
+}

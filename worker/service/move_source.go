@@ -1,0 +1,362 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"drover/engine"
+	"drover/engine/calls"
+	"drover/engine/inject"
+	"drover/engine/track"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/driver"
+	"drover/worker/driver/kinds"
+	"drover/worker/host/mounts"
+	"drover/worker/keeper"
+	"drover/worker/records"
+	"drover/worker/resources"
+	"drover/worker/tree"
+	"drover/worker/tree/cgroup"
+)
+
+// sourceTree is a process tree that a migration has acquired on its source. It implements tree.SourceTree and its
+// parts.
+type sourceTree struct {
+	mover  *Mover
+	e      *Entry
+	id     migration.ID
+	rec    records.Record // as it was acquired
+	driver driver.Driver
+	client *keeper.Client
+	opts   engine.Options
+	hold   engine.Hold
+	kept   keptPackets
+	checks atomic.Pointer[func()] // ends HoldChecks
+}
+
+// Acquire implements tree.Host. It is idempotent for the same migration.
+func (mv *Mover) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return mv.acquire(ctx, name, epoch, id, nil)
+}
+
+// acquire is Acquire, for a cold move unless cold is nil.
+func (mv *Mover) acquire(
+	ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold,
+) (tree.SourceTree, error) {
+	if err := id.Valid(); err != nil {
+		return nil, err
+	}
+	e, err := mv.Registry.Listed(name)
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := e.Lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	r := e.Record()
+	if err := r.NotOlder(epoch); err != nil {
+		return nil, err
+	}
+	if r.Migration == id && r.Role == migration.Source {
+		return mv.sourceOf(ctx, e, r)
+	}
+	if err := r.MayChange("move"); err != nil {
+		return nil, err
+	}
+	if r.State != workload.Running && r.State != workload.Stopped {
+		return nil, errs.New(errs.Conflict, "service %s is %s: there are no processes to move", name, r.State).WithNext("see `drover show %s`", name)
+	}
+	if err := mv.mayAcquire(ctx, r, cold); err != nil {
+		return nil, errs.New(errs.KindOf(err), "move service %s: %w", name, err)
+	}
+	if err := mv.Outputs.ReleaseLocked(e); err != nil { // no points are taken during a migration
+		return nil, err
+	}
+	if r, err = mv.Dumper.PrepareLocked(ctx, e, "move"); err != nil {
+		return nil, err
+	}
+	if r.State == workload.Running {
+		r.KeepStopped = resources.StoppedIn(r.Pids())
+	}
+	if err := kinds.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
+		return nil, err
+	}
+	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
+	r.Cold, r.Service.Cold = cold, cold != nil
+	src, err := mv.sourceOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := mv.Here.Store.Put(r); err != nil {
+		return nil, err
+	}
+	return src, nil
+}
+
+// sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
+func (mv *Mover) sourceOf(ctx context.Context, e *Entry, r records.Record) (*sourceTree, error) {
+	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: kinds.Driver(r.Spec), client: mv.Here.Keeper(e.Name).For(r.Migration)}
+	if r.Cold != nil && r.IsSource() {
+		return src, nil
+	}
+	if _, err := mv.Here.Spawn(ctx, r.Spec, r.Place); err != nil {
+		return nil, err
+	}
+	var err error
+	if src.hold, err = src.client.HoldOf(ctx, false); err != nil {
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
+	}
+	if src.opts, err = mv.Dumper.Options(ctx, r); err != nil {
+		return nil, err
+	}
+	return src, nil
+}
+
+func (src *sourceTree) Process() tree.SourceProcess     { return src }
+func (src *sourceTree) Files() tree.SourceFiles         { return src }
+func (src *sourceTree) Network() tree.SourceNetwork     { return src }
+func (src *sourceTree) Container() tree.SourceContainer { return src }
+func (src *sourceTree) Program() tree.SourceProgram     { return src }
+
+func (src *sourceTree) Tree() engine.Tree { return src.driver.Inspector.Trees(src.rec)[0] }
+func (src *sourceTree) Hold() engine.Hold { return src.hold }
+
+func (src *sourceTree) Engine() engine.Engine { return src.mover.Dumper.Engine(src.client, src.rec) }
+
+func (src *sourceTree) Options() engine.Options {
+	src.mover.mu.Lock()
+	defer src.mover.mu.Unlock()
+	opts := src.opts
+	if o := src.mover.outgoing[src.e]; o != nil {
+		opts.External = driver.MergeExternal(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
+	}
+	// it may have mounted or unmounted something since it was acquired
+	if mounted, err := mounts.HostMountsOf(src.rec.Spec, src.rec.Pid); err == nil {
+		opts.External = driver.MergeExternal(opts.External, mounts.ExternalHostMounts(mounted))
+	}
+	return opts
+}
+
+func (src *sourceTree) group() cgroup.Group { return cgroup.Group(src.rec.Place.Cgroup) }
+
+func (src *sourceTree) Freeze(ctx context.Context) error {
+	if err := src.group().Freeze(ctx); err != nil {
+		return err
+	}
+	return src.showState(ctx, workload.HeldState)
+}
+
+// Refreeze implements tree.SourceProcess.
+func (src *sourceTree) Refreeze(ctx context.Context) (thawed bool, err error) {
+	return cgroup.Group(src.Tree().Cgroup).Refreeze(ctx)
+}
+
+func (src *sourceTree) Thaw(ctx context.Context) error {
+	if err := src.client.Undo(ctx, src.Tree()); err != nil {
+		return err
+	}
+	return src.showState(ctx, workload.Migrating)
+}
+
+// Throttle implements tree.SourceProcess.
+func (src *sourceTree) Throttle() (tree.Throttle, error) {
+	if !inject.Supported {
+		return cgroup.NewThrottle(src.group())
+	}
+	return cgroup.NewResumingThrottle(src.group(), calls.NewResumer(keeper.StartInjector, src.mover.Log))
+}
+
+// Unthrottle implements tree.SourceProcess.
+func (src *sourceTree) Unthrottle(before string) error { return src.group().Unthrottle(before) }
+
+// HoldChecks implements tree.SourceProcess.
+func (src *sourceTree) HoldChecks(ctx context.Context) {
+	release := src.driver.Inspector.HoldChecks(ctx, src.mover.Log, src.rec.Spec, src.rec.Place.Cgroup)
+	src.checks.Store(&release)
+}
+
+// releaseChecks undoes HoldChecks, if that was called.
+func (src *sourceTree) releaseChecks() {
+	if release := src.checks.Swap(nil); release != nil {
+		(*release)()
+	}
+}
+
+// showState changes a source tree's state in memory only. That avoids an fsync in the pause; a restarted worker
+// reads the state from the cgroup.
+func (src *sourceTree) showState(_ context.Context, s workload.State) error {
+	src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) {
+		if r.Migration == src.id && r.Role == migration.Source && r.Alive() {
+			r.State = s
+		}
+	})
+	return nil
+}
+
+// Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
+func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
+	defer src.kept.close()
+	defer src.mover.Follower.Supervise(src.e)
+	defer src.releaseChecks()
+	return src.settle(ctx, func(r *records.Record) error {
+		if err := r.NotOlder(epoch); err != nil {
+			return err
+		}
+		abandoned := r.IsAbandoned()
+		r.Epoch, r.State = epoch, r.Before
+		if !abandoned {
+			r.Service.MarkReturn()
+		}
+		r.DropAdded()
+		s, err := src.client.State(ctx)
+		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && resources.GonePid(r.Pid) {
+			if abandoned {
+				r.GiveUp()
+			}
+			src.mover.Follower.NoteEnd(ctx, r, s, true)
+			return src.mover.Follower.FreeResources(ctx, *r)
+		}
+		if err := src.Unfence(ctx); err != nil {
+			return err
+		}
+		if err := src.client.Undo(ctx, r.Tree()); err != nil {
+			return err
+		}
+		if abandoned {
+			if err := src.group().Freeze(ctx); err != nil {
+				return err
+			}
+		}
+		src.mover.Here.SweepPrograms(ctx, *r)
+		return src.client.Forget(ctx)
+	}, "give back")
+}
+
+// Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
+func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
+	src.kept.close()
+	src.releaseChecks()
+	defer src.mover.Servers.Update() // its clients that stay must reach no successor
+	return src.settle(ctx, func(r *records.Record) error {
+		src.mover.Attached.Leaving(ctx, *r, src.id)
+		src.mover.Local.Leaving(r.Spec.Name)
+		// An earlier release has begun its migration, the last attempt has failed, or a cold move has left the unit's stop
+		// commands in place.
+		if !r.Service.Disarmed || r.Service.Returns || r.Service.Cold {
+			r.Service.Cold = false
+			if err := src.mover.Services.DisarmLocked(ctx, r, false); err != nil {
+				return err
+			}
+		}
+		if final == migration.Stopped {
+			if err := src.mover.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+				return err
+			}
+			if err := src.mover.Dumper.RecordNetworkLock(r); err != nil {
+				return err
+			}
+			if err := src.mover.Here.Store.Put(*r); err != nil { // save the lock's name before Forget loses it
+				return err
+			}
+			if err := src.client.Forget(ctx); err != nil {
+				return err
+			}
+			r.Raise(r.Epoch + 1)
+			r.State = workload.Fenced
+			// The tree is stopped by a signal, so it no longer needs the freezer.
+			return src.group().Thaw(ctx)
+		}
+		if err := src.mover.Dumper.UnlockDead(ctx, src.client, *r); err != nil {
+			return err
+		}
+		src.mover.Here.CacheRoot(*r)
+		if err := src.mover.Follower.Destroy(ctx, *r, resources.MoveAway); err != nil {
+			return err
+		}
+		src.mover.retireFiles(ctx, *r)
+		*r = r.Left(r.Epoch + 1)
+		return nil
+	}, "leave")
+}
+
+// Keep implements tree.SourceTree. The hold is neither committed nor aborted: the one would kill the tree, and the other
+// would let it run.
+func (src *sourceTree) Keep(ctx context.Context, images string) error {
+	src.kept.close()
+	defer src.releaseChecks()
+	err := src.settle(ctx, func(r *records.Record) error {
+		src.mover.Attached.Leaving(ctx, *r, src.id)
+		src.mover.Local.Leaving(r.Spec.Name)
+		if err := src.group().Freeze(ctx); err != nil {
+			return err
+		}
+		if err := src.mover.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+			return err
+		}
+		if err := src.mover.Dumper.RecordNetworkLock(r); err != nil {
+			return err
+		}
+		r.Raise(r.Epoch + 1)
+		r.State = workload.Fenced
+		r.Outlived = true
+		r.Kept = &records.Kept{Migration: src.id, Until: time.Now().UTC().Add(migration.KeepSourceFor), Images: images}
+		return nil
+	}, "keep")
+	if err != nil {
+		return err
+	}
+	return src.e.WithLock(ctx, func() error { return src.mover.Services.DisarmFencedLocked(ctx, src.e) })
+}
+
+// settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later
+// calls do nothing.
+func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error, what string) error {
+	unlock, err := src.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source {
+		return nil
+	}
+	if err := f(&r); err != nil {
+		return errs.New(errs.KindOf(err), "%s service %s: %w", what, src.e.Name, err)
+	}
+	r.Migration, r.Role, r.Before = "", "", ""
+	r.Added, r.Cold, r.Service.Cold = 0, nil, false
+	src.mover.mu.Lock()
+	src.mover.outgoing[src.e].close()
+	delete(src.mover.outgoing, src.e)
+	src.mover.mu.Unlock()
+	return src.mover.Here.Store.Put(r)
+}
+
+// Memory implements tree.SourceProcess.
+func (src *sourceTree) Memory() (tree.Memory, error) { return track.OpenStill(src.Tree()) }
+
+// Paused implements tree.SourceTree.
+func (src *sourceTree) Paused() bool { return src.rec.Before == workload.Stopped }
+
+// Disarm implements tree.SourceTree.
+func (src *sourceTree) Disarm(ctx context.Context) error {
+	unlock, err := src.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source {
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+	}
+	if err := src.mover.Services.DisarmLocked(ctx, &r, false); err != nil {
+		return err
+	}
+	return src.driver.Guard.BlockStarts(r)
+}

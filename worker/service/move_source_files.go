@@ -1,0 +1,196 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"os"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/driver"
+	"drover/worker/files"
+	"drover/worker/files/local"
+	"drover/worker/files/mirror"
+	"drover/worker/files/programs"
+	"drover/worker/host/mounts"
+	"drover/worker/resources"
+)
+
+// outgoing returns what this migration has sent so far. It drops the state of an earlier migration.
+type outgoing struct {
+	id     migration.ID
+	sender *files.Sender
+	local  *local.Sender // nil unless local files were offered
+	// What the target wants, besides the tree's files:
+	programs *programs.Prepared
+	root     *os.File // a root that is not the tree's own; nil if none is carried
+}
+
+// close frees the open files. o may be nil.
+func (o *outgoing) close() {
+	if o == nil {
+		return
+	}
+	o.sender.Close()
+	o.programs.Close()
+	if o.root != nil {
+		o.root.Close()
+	}
+}
+
+// outgoing returns this migration's, and creates it if needed.
+func (src *sourceTree) outgoing() *outgoing {
+	mv := src.mover
+	mv.mu.Lock()
+	defer mv.mu.Unlock()
+	if mv.outgoing == nil {
+		mv.outgoing = map[*Entry]*outgoing{}
+	}
+	if o := mv.outgoing[src.e]; o == nil || o.id != src.id {
+		o.close()
+		mv.outgoing[src.e] = &outgoing{id: src.id, sender: files.NewSender(mv.Log.With("workload", src.e.Name))}
+	}
+	return mv.outgoing[src.e]
+}
+
+// list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
+func (src *sourceTree) list() (files.List, error) {
+	o, list := src.outgoing(), src.files().In(src.commonVolumes())
+	src.mover.mu.Lock()
+	wanted, root := o.programs, o.root
+	src.mover.mu.Unlock()
+	if wanted != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
+		list = append(list, files.OutputDir(src.mover.Here.Store.Output(src.e.Name)))
+	}
+	for i := range list {
+		if list[i].Number == files.Output {
+			list[i].Skip = wanted.Spare
+		}
+	}
+	if root != nil {
+		d := files.RootDir("")
+		d.Opener = func() (*os.File, error) { return files.Duplicate(root) }
+		list = append(list, d)
+	}
+	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), wanted.Check())
+}
+
+// Mirror implements tree.SourceFiles.
+func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
+	list, err := src.list()
+	if picker := src.outgoing().local; picker != nil && err == nil {
+		var dir files.Dir
+		dir, err = picker.Dir(ctx, pass.When)
+		list = append(list, dir)
+	}
+	if err == nil {
+		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
+	}
+	return found, errs.Wrap(err, "carry the files of service %s", src.e.Name)
+}
+
+// OfferLocal implements tree.SourceFiles.
+func (src *sourceTree) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
+	if conn == nil {
+		return src.mover.Local.MayGoWithout(ctx, src.rec, target)
+	}
+	src.outgoing().local, err = src.mover.Local.Offer(ctx, src.rec, conn)
+	return err
+}
+
+// Tmpfs implements tree.SourceFiles.
+func (src *sourceTree) Tmpfs() (changed bool, err error) {
+	if !src.rec.Spec.Traits().OwnTmpfs || src.rec.Cold != nil {
+		return false, nil
+	}
+	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
+	if err != nil {
+		return false, errs.New(errs.KindOf(err), "inspect what service %s has mounted: %w", src.e.Name, err)
+	}
+	return src.outgoing().sender.Meet(here), nil
+}
+
+// Ask implements tree.SourceFiles.
+func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
+	list, err := src.list()
+	if err != nil {
+		return 0, err
+	}
+	return src.outgoing().sender.Ask(ctx, list, reserve, conn)
+}
+
+// Supply implements tree.SourceFiles.
+func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
+	switch t := src.rec.Spec.Traits(); {
+	case src.rec.Spec.IsContainer(), w.Root && !t.Sandboxed:
+		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.e.Name)
+	case !t.OwnOutput:
+		if err := os.MkdirAll(src.mover.Here.Store.Output(src.e.Name), 0o700); err != nil {
+			return err
+		}
+	}
+	var root *os.File
+	var prepared *programs.Prepared
+	var err error
+	if src.rec.Cold == nil {
+		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.rec), src.mover.Here.Store.Output(src.e.Name), w.Programs)
+	}
+	if err == nil && w.Root && src.rec.Place.Root == "" {
+		root, err = mounts.RootOf(src.rec.Pid)
+	}
+	if err != nil {
+		prepared.Close()
+		return errs.New(errs.KindOf(err), "take the programs of service %s along: %w", src.e.Name, err)
+	}
+	o := src.outgoing()
+	src.mover.mu.Lock()
+	defer src.mover.mu.Unlock()
+	o.programs, o.root = prepared, root
+	return nil
+}
+
+// A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
+// is not mounted: the tree sees it at its host path.
+
+// AddFound implements tree.SourceFiles.
+func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
+	dirs, err := src.withStaying(dirs)
+	if err != nil || slices.Equal(src.rec.Spec.Found(), dirs) {
+		return err
+	}
+	unlock, err := src.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source {
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+	}
+	if err := r.AddFound(dirs); err != nil {
+		return err
+	}
+	if err := src.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	src.rec = r
+	return nil
+}
+
+// CheckNamed implements tree.SourceFiles.
+func (src *sourceTree) CheckNamed(want []workload.Volume) error { return src.rec.CheckNamed(want) }
+
+// SendImage implements tree.SourceContainer.
+func (src *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
+	return src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Image, conn)
+}
+
+// SendRecords implements tree.SourceContainer.
+func (src *sourceTree) SendRecords(ctx context.Context, conn io.ReadWriter) error {
+	_, err := src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Records, conn)
+	return err
+}

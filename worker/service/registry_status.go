@@ -1,0 +1,158 @@
+package service
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/driver/kinds"
+	"drover/worker/files/programs"
+	"drover/worker/records"
+	"drover/worker/tree/cgroup"
+)
+
+// List returns the status of every workload on this host, sorted by name.
+func (reg *Registry) List() []workload.Status {
+	all := []workload.Status{}
+	for _, r := range reg.here.Store.All() {
+		if r.Listed() {
+			all = append(all, reg.Entry(r.Spec.Name).Status())
+		}
+	}
+	return all
+}
+
+// Get returns the status of one workload.
+func (reg *Registry) Get(name string) (workload.Status, error) {
+	e, err := reg.Listed(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	return e.Status(), nil
+}
+
+// Status combines the record with current data from /proc.
+func (e *Entry) Status() workload.Status {
+	r := e.Record()
+	e.mu.Lock()
+	trouble, troubleSince := e.trouble, e.troubleSince
+	e.mu.Unlock()
+	s := workload.Status{
+		Name: e.Name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
+		Started: cmp.Or(r.Began, r.Started),
+	}
+	unsaved := ""
+	if _, is := e.reg.here.Store.Unsaved(e.Name); is {
+		unsaved = "its state cannot be saved in " + e.reg.here.Store.Dir() + ": see whether that disk is full"
+	}
+	s.Root = r.Place.Root
+	if r.Kept != nil {
+		s.KeptUntil = r.Kept.Until
+	}
+	if name := r.ProjectName(); name != "" {
+		s.Project = &workload.Project{Name: name}
+	}
+	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
+		s.ExitCode = &r.ExitCode
+	}
+	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, troubleSince
+	if !r.Alive() {
+		if s.Migration, s.Restartable, s.AsksToStart = "", e.mayStart(r), r.Asks; r.End != nil {
+			end := *r.End
+			end.Armed, s.End = s.Restartable, &end
+		}
+		if !s.Restartable { // any trouble was that of the tree that has ended
+			s.Trouble, s.TroubleSince = "", time.Time{}
+		}
+		s.Trouble = cmp.Or(s.Trouble, unsaved)
+		return s
+	}
+	s.Trouble = cmp.Or(s.Trouble, unsaved, halfStopped(r))
+	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && e.reg.here.Router != nil {
+		s.Trouble = e.reg.here.Router.Trouble(e.Name)
+	}
+	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
+	if r.Spec.Traits().MayBeService {
+		s.Unit = r.Service.Name
+	}
+	if r.State == workload.Stopped {
+		s.KeepStopped = r.KeepStopped
+	}
+	s.OutputHeld, s.Filling = r.OutputHeld, e.Filling.Load()
+	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
+	resident := int64(0)
+	var pids []int
+	var groups []cgroup.Group
+	for _, t := range kinds.Driver(r.Spec).Inspector.Trees(r) {
+		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
+		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
+	}
+	s.CPU = e.cpu.Percent(groups, r.Started, time.Now())
+	for _, pid := range pids {
+		if p, err := proc.Stat(pid); err == nil {
+			s.Processes++
+			s.Threads += p.Threads
+			resident += p.RSS
+		}
+	}
+	m := e.memory.Read(pids, resident, r.State == workload.Running || r.State == workload.Stopped)
+	s.RSS, s.Apart = m.Distinct, m.Apart
+	s.Stale = e.stale.Read(programsOf(r, pids), r.Started, r.State == workload.Running || r.State == workload.Stopped)
+	if s.State != workload.Migrating && s.State != workload.HeldState && r.Role != "" {
+		s.Migration = ""
+	}
+	return s
+}
+
+// Brief returns what is recorded of a workload, zero if it is not here. Unlike Get it reads nothing of the tree.
+func (reg *Registry) Brief(name string) workload.Status {
+	e, err := reg.Listed(name)
+	if err != nil {
+		return workload.Status{}
+	}
+	filling := e.Filling.Load() // first: it is cleared after the tree's end is recorded
+	r := e.Record()
+	again := r.Armed(reg.Boot) || r.IsSource() && r.Cold != nil // a rollback starts another tree, which needs the lease
+	return workload.Status{
+		Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: again,
+		End: r.End, Filling: filling,
+	}
+}
+
+// isOnlyHeld reports whether only its migration keeps a tree frozen, and no expired lease. A rollback would let it run
+// briefly.
+func isOnlyHeld(r records.Record) bool {
+	group := cgroup.Group(r.Place.Cgroup)
+	return (r.State == workload.HeldState || group.Frozen()) && !group.Empty() && !freezer.Lapsed(r.Place.Cgroup)
+}
+
+// halfStopped returns the Status.Trouble of a tree that still lives after it was told to stop, with its advice,
+// or "". Only a person can tell whether it still serves.
+func halfStopped(r records.Record) string {
+	if !r.StopPending || r.State != workload.Running {
+		return ""
+	}
+	return fmt.Sprintf("it was told to stop, and has not ended: it may refuse its clients → if it serves: "+
+		"drover continue %s; if not, at the cost of what it has not saved: drover stop %[1]s --grace 10s && drover start %[1]s", r.Spec.Name)
+}
+
+func programsOf(r records.Record, pids []int) programs.Tree {
+	return programs.Tree{Spec: r.Place.Rooted(r.Spec), Pid: r.Pid, Pids: pids, Began: r.Began}
+}
+
+// Stale returns, for each workload, the programs and libraries that it still runs although they were replaced on disk.
+func (reg *Registry) Stale() map[string][]string {
+	all := map[string][]string{}
+	for _, r := range reg.here.Store.All() {
+		if !r.Alive() || r.State == workload.Fenced || r.State == workload.Starting {
+			continue
+		}
+		if files := reg.Entry(r.Spec.Name).stale.Measure(programsOf(r, r.Pids()), r.Started); len(files) > 0 {
+			all[r.Spec.Name] = files
+		}
+	}
+	return all
+}

@@ -1,0 +1,228 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+
+	"drover/engine"
+	"drover/internal/crypto/keyring"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/attached"
+	"drover/worker/barrier"
+	"drover/worker/driver/container/manager"
+	"drover/worker/driver/kinds"
+	"drover/worker/files/local"
+	"drover/worker/network/firewall"
+	"drover/worker/network/servers"
+	"drover/worker/records"
+	"drover/worker/resources"
+	"drover/worker/snapshot"
+)
+
+// The code in restore*.go brings a workload back from a checkpoint or a restore point, with its memory or only with its files.
+// It keeps the workload's record and service in step; worker/snapshot reads the data. Start with
+// Restorer.RestoreAs.
+
+// Restorer restores workloads on this host.
+type Restorer struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *Registry
+	Services *managerController
+	Follower *Follower
+	Attached *attached.Controller
+	Servers  *servers.Book
+	Access   *firewall.Book
+	Local    *local.Controller
+	// ForDrill gets the local files instead of Local. It is nil except in a drill.
+	ForDrill func(context.Context, local.Stored) error
+	// IsTrial makes each restore a trial, which ends with snapshot.ErrTried at best.
+	IsTrial bool
+
+	// Features returns what this host's CRIU can do.
+	Features func(context.Context) engine.Features
+	// RestoresLazily reports whether this host's CRIU can let a tree run before all of its memory is there.
+	RestoresLazily func(context.Context) bool
+}
+
+// Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
+// aside.
+func (rs *Restorer) Restore(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
+) (workload.Status, error) {
+	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error { return m.IsOf(name, "checkpoint "+dir) })
+}
+
+// RestoreAs is Restore with a hook, as, that checks or changes the manifest.
+func (rs *Restorer) RestoreAs(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret, as func(*snapshot.Manifest) error,
+) (workload.Status, error) {
+	final, err := final.Resolve(migration.OpRestore)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	if err := workload.ValidName("service", name); err != nil {
+		return workload.Status{}, err
+	}
+	e := rs.Registry.Entry(name)
+	unlock, err := e.Lock(ctx)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer unlock()
+	old := e.Record()
+	if err := old.NotOlder(epoch); err != nil {
+		return workload.Status{}, err
+	}
+	if old.Alive() || old.State == records.Reserved {
+		return e.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
+			WithNext("%s", old.State.HowToStop(name))
+	}
+	open := snapshot.Open
+	if rs.IsTrial {
+		open = snapshot.OpenForTrial
+	}
+	images, m, err := open(ctx, dir, key)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer images.Close()
+	if err := as(&m); err != nil {
+		return workload.Status{}, err
+	}
+	if err := checkProcesses(m); err != nil {
+		return workload.Status{}, err
+	}
+	if err := m.RestorableBy(rs.Features(ctx)); err != nil && !m.FilesOnly {
+		return workload.Status{}, workerapi.Unrestorable(err)
+	}
+	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
+		return workload.Status{}, err
+	}
+	if err := checkNotRunning(ctx, old); err != nil {
+		return workload.Status{}, err
+	}
+	r := records.Record{
+		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: rs.Registry.Boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
+	}
+	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
+		rs.planPids(&r, images.Pids())
+	}
+	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files and rules
+		m.Attached, m.Local, m.Firewall = nil, nil, nil
+	}
+	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
+	defer done()
+	stored := local.Stored{Outline: m.LocalOutline(), Links: m.Links, Open: images.OpenLocal}
+	if rs.IsTrial {
+		stored.Needs = images.Needs
+	}
+	localNotes, localDone, err := rs.Local.Restore(ctx, r, barrier.RestoreMemberOf(ctx).Names(), stored)
+	defer localDone()
+	if rs.ForDrill != nil {
+		err = rs.ForDrill(ctx, stored)
+	}
+	if err != nil {
+		return workload.Status{}, err
+	}
+	attachedNotes = append(attachedNotes, localNotes...)
+	var installed resources.Undo
+	defer installed.Run(ctx, rs.Log)
+	if err := kinds.Driver(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
+		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
+	}
+	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Cold: m.FilesOnly, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
+	if c := m.Setup.Container; c != nil {
+		service.Container = &c.Needs
+	}
+	if err := kinds.Driver(r.Spec).Target.ExpectService(ctx, rs.Here, &r, service); err != nil {
+		return workload.Status{}, err
+	}
+	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
+		return workload.Status{}, err
+	}
+	disarmed := r.Service
+	r.Service.Arrives, r.Service.New = false, false // the driver sets these for a migration, and this is none
+	if old.Listed() {                               // if the restore fails, the ended workload must not start again on its old files
+		if disarmed.New = false; r.Service.Name != "" {
+			old.Service = r.Service
+		}
+		if err := rs.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil {
+			return workload.Status{}, err
+		}
+	}
+	if len(m.Copies) > 0 || old.Listed() {
+		r.Restoring = &records.Restoring{Before: old}
+	}
+	if m.HasRoot() {
+		r.Place.Root = rs.Here.Store.Root(name)
+	}
+	var notes []string
+	var displaced string
+	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
+		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
+			return err
+		}
+		if err := rs.Access.Arrive(ctx, r.Spec, m.Firewall, nil); err != nil {
+			return err
+		}
+		rs.Servers.Arrive(name, m.Servers, barrier.RestoreMemberOf(ctx).Names())
+		x := snapshot.Restoration{Host: rs.Here, Driver: kinds.Driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
+		if x.Set = barrier.RestoreMemberOf(ctx); m.FilesOnly {
+			err = rs.startAfresh(ctx, x, r, u)
+		} else {
+			err = x.Run(ctx, r, u, final)
+		}
+		notes = r.Notes
+		displaced = r.Displaced
+		if err != nil {
+			x.Set.End(err) // before its files go
+			return err
+		}
+		r.Restoring = nil
+		r.Expected = records.Expected{IsDue: !rs.Here.Drill, Ports: m.Ports}
+		r.Service.MarkReturn()
+		return nil
+	}
+	e.Filling.Store(m.Point && !m.FilesOnly)
+	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
+		e.Filling.Store(false)
+		rs.Follower.PutBackLocked(e, old, disarmed)
+		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
+		if old.Listed() && !m.Point { // a recovery has its own advice
+			err = withDisplaced(err, displaced)
+		}
+		return workload.Status{}, err
+	}
+	installed.Keep()
+	barrier.RestoreMemberOf(ctx).End(nil)
+	rs.Follower.Supervise(e)
+	st := e.Status()
+	st.Notes = slices.Concat(notes, attachedNotes)
+	return st, nil
+}
+
+// withDisplaced adds to the error of a restore that it has removed this host's container, if it has set its files aside.
+func withDisplaced(err error, aside string) error {
+	if aside == "" {
+		return err
+	}
+	return errs.New(errs.KindOf(err), "%w", err).WithNext("%s; then repeat the restore, or create the container anew, since it was removed: %s",
+		cmp.Or(errs.NextOf(err), "fix that"), manager.DisplacedNote+aside)
+}
+
+// Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
+// that its clients have received nothing newer than the restore point.
+func (rs *Restorer) Resume(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
+) (workload.Status, error) {
+	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error {
+		m.Options.ClosedTCP = false
+		return m.IsOf(name, "restore point "+dir)
+	})
+}

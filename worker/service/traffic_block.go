@@ -1,0 +1,69 @@
+package service
+
+import (
+	"errors"
+	"io"
+	"net/netip"
+
+	"drover/worker/network"
+	"drover/worker/network/routed"
+	"drover/worker/network/sockets"
+	"drover/worker/records"
+	"drover/worker/resources"
+)
+
+// The code in traffic*.go blocks and delays the packets of a host's workloads, and repairs their addresses and firewall rules
+// when another program removes them. Start with Outputs and Repairer.
+
+// barrierOf describes the firewall rules that keep clients away from a program that a cold move has started here, or from
+// a live member of its set, until the move can no longer be rolled back.
+func barrierOf(here *resources.Host, r records.Record) sockets.Barrier {
+	a := here.Address(r.Spec)
+	b, ports := sockets.Barrier{Workload: r.Spec.Name, Mutes: r.Cold == nil}, r.Barred // a live member's address is fenced
+	if r.Cold != nil {
+		b.NetNS, b.Address, ports = a.NetNS(), a.Addr(), r.Cold.Blocked
+	}
+	for _, l := range ports {
+		addr, _ := netip.ParseAddr(l.Address) // the zero address matches any
+		if l.Follows {
+			addr = netip.Addr{}
+		}
+		at := netip.AddrPortFrom(addr, uint16(l.Port))
+		if l.IsUDP() {
+			b.UDP = append(b.UDP, at)
+		} else {
+			b.TCP = append(b.TCP, at)
+		}
+	}
+	return b
+}
+
+// mute drops what the named workloads send out of a link of this host, until the result is closed.
+func mute(here *resources.Host, link string, names []string) (io.Closer, error) {
+	var senders []network.Sender
+	tunnelled := false
+	for _, name := range names {
+		if r := here.Store.Get(name); r.Listed() { // else it has gone meanwhile
+			senders = append(senders, here.Address(r.Spec).Senders(r.Place.Cgroup)...)
+			tunnelled = tunnelled || r.Spec.Network != ""
+		}
+	}
+	muted, err := network.Mute(link, senders)
+	if err != nil || !tunnelled {
+		return muted, err
+	}
+	inside, err := network.Mute(routed.TunnelLink, senders) // on the link, the tunnel's packets are all the host's
+	if err != nil {
+		return nil, errors.Join(err, muted.Close())
+	}
+	return closers{muted, inside}, nil
+}
+
+type closers []io.Closer
+
+func (all closers) Close() (err error) {
+	for _, c := range all {
+		err = errors.Join(err, c.Close())
+	}
+	return err
+}
