@@ -205,7 +205,7 @@ func (m model) Superseded(_ context.Context, name string, epoch migration.Epoch)
 	m.superseded <- fmt.Sprintf("%s at %d", name, epoch)
 	return nil
 }
-func (m model) PointsOf(context.Context, string, service.PointTracking) (points.Taker, error) {
+func (m model) PointsOf(context.Context, string, service.Tracking) (points.Taker, error) {
 	return nil, errs.New(errs.Refused, "a model has no memory")
 }
 func (m model) Probe(context.Context, string, workerapi.ProbeRequest) (workerapi.ProbeReport, error) {

@@ -42,7 +42,7 @@ type Workloads interface {
 	KeepNetwork(ctx context.Context) (stop func())
 
 	// Restore points.
-	PointsOf(ctx context.Context, name string, tracking service.PointTracking) (points.Taker, error)
+	PointsOf(ctx context.Context, name string, tracking service.Tracking) (points.Taker, error)
 	BetweenPoints(ctx context.Context, name string) (done func(), err error)
 	Pin(ctx context.Context, name string) error
 	Unprotected(ctx context.Context, name string) error

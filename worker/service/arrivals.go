@@ -9,7 +9,6 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/worker/attached"
 	"drover/worker/host"
 	"drover/worker/probe"
 	"drover/worker/records"
@@ -30,26 +29,19 @@ const (
 	mostNamed = 5
 )
 
-// Checker checks the workloads that have come to a host.
-type Checker struct {
-	Registry *Registry
-	Records  *records.Store
-	Attached *attached.Controller
-}
-
 // watched is what one watcher remembers of a workload between two looks.
 type watched struct {
 	ports probe.Watch
 	since time.Time // of its faults
 }
 
-// Await returns a workload's faults as soon as there is none, or else those that remain after a time.
-func (c *Checker) Await(ctx context.Context, name string, within time.Duration) (faults []reason.Reason) {
+// awaitArrival returns a workload's faults as soon as there is none, or else those that remain after a time.
+func (h *Host) awaitArrival(ctx context.Context, name string, within time.Duration) (faults []reason.Reason) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var w watched
 	for {
-		found, isOver := c.look(ctx, name, &w)
+		found, isOver := h.lookAtArrival(ctx, name, &w)
 		if ctx.Err() == nil { // else the look may be incomplete
 			faults = found
 		}
@@ -59,13 +51,13 @@ func (c *Checker) Await(ctx context.Context, name string, within time.Duration) 
 	}
 }
 
-// Check returns the check for host.DriftBoard.Watch.
-func (c *Checker) Check() func(context.Context) []reason.Reason {
+// arrivalCheck returns the check for host.DriftBoard.Watch.
+func (h *Host) arrivalCheck() func(context.Context) []reason.Reason {
 	all := map[string]*watched{}
 	return func(ctx context.Context) (problems []reason.Reason) {
 		before := all
 		all = map[string]*watched{}
-		for _, r := range c.Records.All() {
+		for _, r := range h.here.Store.All() {
 			if !r.Expected.IsDue {
 				continue
 			}
@@ -73,7 +65,7 @@ func (c *Checker) Check() func(context.Context) []reason.Reason {
 			if w == nil {
 				w = &watched{since: time.Now()}
 			}
-			faults, _ := c.look(ctx, r.Spec.Name, w)
+			faults, _ := h.lookAtArrival(ctx, r.Spec.Name, w)
 			if len(faults) == 0 {
 				continue
 			}
@@ -86,9 +78,9 @@ func (c *Checker) Check() func(context.Context) []reason.Reason {
 	}
 }
 
-// look returns a workload's present faults. isOver says that there is nothing to wait for.
-func (c *Checker) look(ctx context.Context, name string, w *watched) (faults []reason.Reason, isOver bool) {
-	r := c.Records.Get(name)
+// lookAtArrival returns a workload's present faults. isOver says that there is nothing to wait for.
+func (h *Host) lookAtArrival(ctx context.Context, name string, w *watched) (faults []reason.Reason, isOver bool) {
+	r := h.here.Store.Get(name)
 	if !r.Expected.IsDue || r.State != workload.Running { // its state tells about one that does not run
 		return nil, !r.Expected.IsDue || !r.StartDue && r.State != workload.Starting
 	}
@@ -97,7 +89,7 @@ func (c *Checker) look(ctx context.Context, name string, w *watched) (faults []r
 	isKnown := true
 	for _, check := range []func() ([]reason.Reason, error){
 		func() ([]reason.Reason, error) { return managerFaults(ctx, r) },
-		func() ([]reason.Reason, error) { return c.jobFaults(ctx, r) },
+		func() ([]reason.Reason, error) { return h.jobFaults(ctx, r) },
 		func() ([]reason.Reason, error) { return portFaults(r, &w.ports) },
 	} {
 		found, err := check()
@@ -106,11 +98,11 @@ func (c *Checker) look(ctx context.Context, name string, w *watched) (faults []r
 	if len(faults) > 0 || !isKnown {
 		return faults, false
 	}
-	e := c.Registry.Entry(name)
-	_ = e.WithLock(ctx, func() error { // without the lock, the next look does it
-		if now := e.Record(); now.Epoch == r.Epoch && now.Expected.IsDue {
+	svc := h.service(name)
+	_ = svc.WithLock(ctx, func() error { // without the lock, the next look does it
+		if now := svc.Record(); now.Epoch == r.Epoch && now.Expected.IsDue {
 			now.Expected = records.Expected{}
-			e.KeepLocked(now)
+			svc.KeepLocked(now)
 		}
 		return nil
 	})
@@ -137,8 +129,8 @@ func managerFaults(ctx context.Context, r records.Record) ([]reason.Reason, erro
 	}, nil
 }
 
-func (c *Checker) jobFaults(ctx context.Context, r records.Record) ([]reason.Reason, error) {
-	off, err := c.Attached.JobsOff(ctx, r.Spec.Name)
+func (h *Host) jobFaults(ctx context.Context, r records.Record) ([]reason.Reason, error) {
+	off, err := h.attached.JobsOff(ctx, r.Spec.Name)
 	if err != nil || len(off) == 0 {
 		return nil, err
 	}
@@ -174,4 +166,12 @@ func some(names []string) string {
 		names = append(slices.Clip(names[:mostNamed]), "and more")
 	}
 	return strings.Join(names, ", ")
+}
+
+// CheckArrival waits at most that long for a workload to work after a move or a recovery, and returns its faults. They
+// include the ports that the firewall shuts.
+func (h *Host) CheckArrival(ctx context.Context, name string, within time.Duration) ([]reason.Reason, error) {
+	faults := h.awaitArrival(ctx, name, within)
+	shut, err := h.access.Faults(ctx, name)
+	return append(faults, shut...), err
 }

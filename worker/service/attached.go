@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/attached"
 	"drover/worker/files/local"
@@ -37,3 +38,25 @@ const watchWithin = 10 * time.Second
 
 // Local returns the controller of the host's local files.
 func (h *Host) Local() *local.Controller { return h.local }
+
+// Start starts or adopts a workload, and finds its jobs.
+func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+	st, err := h.startOrAdopt(ctx, spec, epoch)
+	return h.withJobs(ctx, st, err)
+}
+
+// Update gives a workload another spec, and finds its jobs again.
+func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+	st, err := h.update(ctx, spec, epoch, grace)
+	return h.withJobs(ctx, st, err)
+}
+
+// Remove forgets a workload that has ended, or with force ends it first. Its jobs stay with this host.
+func (h *Host) Remove(ctx context.Context, name string, force bool) error {
+	return h.handBack(ctx, name, func() error { return h.remove(ctx, name, force) })
+}
+
+// Release leaves a running workload and its jobs to this host.
+func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	return h.handBack(ctx, name, func() error { return h.release(ctx, name, epoch) })
+}

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/worker/resources"
 )
 
 // drover is where the test binary stands on a test host.
@@ -149,4 +151,15 @@ func move(t *testing.T, spec workload.Spec, from, to site, what step) {
 	to.do(step{Do: "receive", Spec: spec, Epoch: what.Epoch, Migration: what.Migration})
 	to.do(step{Do: "accept", Epoch: what.Epoch + 1, Migration: what.Migration})
 	from.do(step{Do: "commit", Migration: what.Migration, Final: what.Final})
+}
+
+// bareHost returns a Host without keepers, jobs or background checks, for tests that need no test hosts.
+func bareHost(t *testing.T, here *resources.Host) *Host {
+	h := &Host{here: here, log: slog.New(slog.NewTextHandler(t.Output(), nil)), boot: bootID(), services: map[string]*Service{}}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	t.Cleanup(func() {
+		h.cancel()
+		h.tasks.Wait()
+	})
+	return h
 }

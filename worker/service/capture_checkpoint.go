@@ -16,22 +16,22 @@ import (
 
 // Checkpoint writes a complete image of a tree into dir, with copies of its output and private volumes as of the same
 // instant. If anything fails before the checkpoint is complete, the tree resumes.
-func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	var report workerapi.CheckpointReport
 	final, err := final.Resolve(migration.OpSnapshotDump)
 	if err != nil {
 		return report, err
 	}
-	e, err := ca.Registry.Listed(name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return report, err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return report, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := r.MayChange("checkpoint"); err != nil {
 		return report, err
 	}
@@ -39,25 +39,25 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 		return report, errs.New(errs.Conflict, "service %s is %s: there are no processes to checkpoint", name, r.State).
 			WithNext("see `drover show %s`", name)
 	}
-	if err := ca.Fit(); err != nil {
+	if err := h.cfg.Fit(); err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint service %s: %w", name, err)
 	}
-	if err := ca.Here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
+	if err := h.here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
 		return report, err
 	}
 	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
 		return report, err
 	}
-	if _, err = ca.Dumper.PrepareLocked(ctx, e, "checkpoint"); err != nil {
+	if _, err = svc.prepareDumpLocked(ctx, "checkpoint"); err != nil {
 		return report, err
 	}
-	if r, err = ca.refreshLocked(ctx, e); err != nil {
+	if r, err = svc.refreshLocked(ctx); err != nil {
 		return report, err
 	}
-	if err := snapshot.CheckOutsideVolumes(ca.Here, dir, r); err != nil {
+	if err := snapshot.CheckOutsideVolumes(h.here, dir, r); err != nil {
 		return report, err
 	}
-	resumeExecs, err := ca.quietExecs(ctx, name, final)
+	resumeExecs, err := h.quietExecs(ctx, name, final)
 	if err != nil {
 		return report, err
 	}
@@ -66,36 +66,36 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 	if err != nil {
 		return report, err
 	}
-	if err := ca.Services.DisarmLocked(ctx, &r, final == migration.Dead); err != nil { // a watchdog would kill a paused tree
+	if err := svc.disarmLocked(ctx, &r, final == migration.Dead); err != nil { // a watchdog would kill a paused tree
 		return report, errors.Join(err, d.Clear())
 	}
-	report, err = ca.checkpoint(ctx, e, r, d, final)
+	report, err = svc.writeCheckpoint(ctx, r, d, final)
 	if err != nil || final == migration.Running {
-		r = e.Record()
+		r = svc.Record()
 		r.Service.MarkReturn()
 		if r.Service.Returns {
-			e.KeepLocked(r)
-			ca.Follower.Supervise(e)
+			svc.KeepLocked(r)
+			svc.supervise()
 		}
 	}
 	return report, errs.Wrap(err, "checkpoint service %s", name)
 }
 
-// checkpoint fills dir, applies the final state (the tree runs on, stays stopped or is killed) and closes dir. If it
+// writeCheckpoint fills dir, applies the final state (the tree runs on, stays stopped or is killed) and closes dir. If it
 // fails before the final state is applied, it resumes the tree and then clears dir.
-func (ca *Capturer) checkpoint(
-	ctx context.Context, e *Entry, r records.Record, dir *snapshot.Dir, final migration.FinalState,
+func (svc *Service) writeCheckpoint(
+	ctx context.Context, r records.Record, dir *snapshot.Dir, final migration.FinalState,
 ) (workerapi.CheckpointReport, error) {
 	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
 	var hold engine.Hold
 	var m snapshot.Manifest
 	var releaseChecks func()
-	c, options, err := ca.BeginCheckpoint(ctx, e, dir)
+	c, options, err := svc.beginCheckpoint(ctx, dir)
 	if err == nil {
 		defer c.Close()
-		releaseChecks = c.Driver.Inspector.HoldChecks(ctx, ca.Log, r.Spec, r.Place.Cgroup)
+		releaseChecks = c.Driver.Inspector.HoldChecks(ctx, svc.host.log, r.Spec, r.Place.Cgroup)
 		defer releaseChecks()
-		hold, m, err = ca.DumpCheckpoint(ctx, e, c, options, final)
+		hold, m, err = svc.dumpCheckpoint(ctx, c, options, final)
 	}
 	// A tree that keeps running need not wait for the digests. Otherwise the checkpoint must be on disk first.
 	if err == nil && final == migration.Running {
@@ -112,12 +112,12 @@ func (ca *Capturer) checkpoint(
 	}
 	if err != nil {
 		over := false
-		err = errors.Join(err, ca.Dumper.Undo(context.WithoutCancel(ctx), e, func(undone bool) {
+		err = errors.Join(err, svc.undoDump(context.WithoutCancel(ctx), func(undone bool) {
 			over = true
 			if (!undone || mayDie) && final != migration.Running { // these images may be the only copy
 				dir.Close()
 			} else if err := dir.Clear(); err != nil {
-				ca.Log.Warn("cannot clear a failed checkpoint", "workload", e.Name, "error", err)
+				svc.host.log.Warn("cannot clear a failed checkpoint", "workload", svc.Name, "error", err)
 			}
 		}))
 		if !over { // it is cleared later, so note now which files are ours
@@ -126,29 +126,29 @@ func (ca *Capturer) checkpoint(
 		return report, err
 	}
 	defer dir.Close()
-	err = ca.Dumper.RecordFinalState(ctx, e, r, final, m.KeepStopped)
+	err = svc.recordFinalState(ctx, r, final, m.KeepStopped)
 	if err == nil {
-		err = ca.Here.Keeper(e.Name).Forget(ctx)
+		err = svc.host.here.Keeper(svc.Name).Forget(ctx)
 	}
 	if err != nil { // the final state was applied; retry recording it
-		err = ca.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {})
+		err = svc.undoDump(context.WithoutCancel(ctx), func(bool) {})
 	}
 	return report, errors.Join(err, snapshot.CloseToOthers(dir))
 }
 
-// BeginCheckpoint is the first step of Checkpoint. It copies the running tree's files into dir, and returns the options
-// for its dump. The caller holds e's lock.
-func (ca *Capturer) BeginCheckpoint(
-	ctx context.Context, e *Entry, dir *snapshot.Dir,
+// beginCheckpoint is the first step of Checkpoint. It copies the running tree's files into dir, and returns the options
+// for its dump. The caller holds the lock.
+func (svc *Service) beginCheckpoint(
+	ctx context.Context, dir *snapshot.Dir,
 ) (c *snapshot.Checkpoint, options engine.Options, err error) {
-	r, err := ca.withFound(ctx, e.Record(), false)
+	r, err := svc.withFound(ctx, svc.Record(), false)
 	if err != nil {
 		return nil, options, err
 	}
-	if options, err = ca.Dumper.Options(ctx, r); err != nil {
+	if options, err = svc.dumpOptions(ctx, r); err != nil {
 		return nil, options, err
 	}
-	s := ca.subject(ctx, r, dir.Path())
+	s := svc.subject(ctx, r, dir.Path())
 	features, err := s.Engine.Probe(ctx)
 	if err != nil {
 		return nil, options, err
@@ -158,15 +158,15 @@ func (ca *Capturer) BeginCheckpoint(
 	return c, options, err
 }
 
-// DumpCheckpoint is the second step of Checkpoint. It dumps the tree, which stays frozen until the caller commits or
-// aborts the hold. The caller holds e's lock.
-func (ca *Capturer) DumpCheckpoint(
-	ctx context.Context, e *Entry, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
+// dumpCheckpoint is the second step of Checkpoint. It dumps the tree, which stays frozen until the caller commits or
+// aborts the hold. The caller holds the lock.
+func (svc *Service) dumpCheckpoint(
+	ctx context.Context, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
 ) (hold engine.Hold, m snapshot.Manifest, err error) {
-	gate := ca.Dumper.ShutGate(c.Record, final == migration.Running || c.Record.Spec.Address == "", sockets.Bridged{})
-	defer ca.Registry.Go(gate.Open) // the frozen tree does not wait for it
+	gate := svc.shutGate(c.Record, final == migration.Running || c.Record.Spec.Address == "", sockets.Bridged{})
+	defer svc.host.inBackground(gate.Open) // the frozen tree does not wait for it
 	err = c.Retry(ctx, func() (err error) {
-		if _, err = ca.Dumper.PrepareLocked(ctx, e, "checkpoint"); err == nil {
+		if _, err = svc.prepareDumpLocked(ctx, "checkpoint"); err == nil {
 			err = gate.Drain(ctx)
 		}
 		if err == nil {
@@ -179,12 +179,12 @@ func (ca *Capturer) DumpCheckpoint(
 
 // quietExecs keeps the commands that `drover exec` runs in a workload from disturbing its checkpoint, until done is
 // called. It pauses them if the tree is to go on, and otherwise ends them.
-func (ca *Capturer) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
+func (h *Host) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
 	if final != migration.Running {
-		return ca.Execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves service %s %s", name, final))
+		return h.execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves service %s %s", name, final))
 	}
-	if err := ca.Execs.Disconnect(ctx, name); err != nil {
+	if err := h.execs.Disconnect(ctx, name); err != nil {
 		return nil, err
 	}
-	return ca.Execs.Pause(ctx, name), nil
+	return h.execs.Pause(ctx, name), nil
 }

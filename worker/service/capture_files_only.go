@@ -30,22 +30,22 @@ type refusal struct {
 // noteFailure remembers the error of a freeze, if it says that the tree cannot be dumped.
 func (t *Taker) noteFailure(err error) {
 	if errs.KindOf(err) == errs.Refused && !t.FilesOnly() {
-		t.capturer.refusals.Store(t.e.Name, refusal{pid: t.Record.Pid, at: time.Now(), why: err.Error()})
+		t.svc.host.refusals.Store(t.svc.Name, refusal{pid: t.Record.Pid, at: time.Now(), why: err.Error()})
 	}
 }
 
 // recentRefusal returns why the last dump of r's tree was refused, or "" if that no longer holds.
-func (ca *Capturer) recentRefusal(r records.Record) string {
-	stored, _ := ca.refusals.Load(r.Spec.Name)
+func (svc *Service) recentRefusal(r records.Record) string {
+	stored, _ := svc.host.refusals.Load(r.Spec.Name)
 	if last, has := stored.(refusal); has && last.pid == r.Pid && time.Since(last.at) < refusalHolds {
 		return last.why
 	}
-	ca.refusals.Delete(r.Spec.Name)
+	svc.host.refusals.Delete(r.Spec.Name)
 	return ""
 }
 
 // whyFilesOnly says why the points of r's tree are to have no processes, or returns "".
-func (ca *Capturer) whyFilesOnly(ctx context.Context, r records.Record) (string, error) {
+func (svc *Service) whyFilesOnly(ctx context.Context, r records.Record) (string, error) {
 	if r.Spec.IsContainer() {
 		status := workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}
 		report, err := kinds.Driver(r.Spec).Inspector.Examine(ctx, status)
@@ -54,11 +54,11 @@ func (ca *Capturer) whyFilesOnly(ctx context.Context, r records.Record) (string,
 		}
 		return report.Needs.FilesOnly, nil
 	}
-	if ca.Doctor == nil || !r.Spec.AllowsFilesOnly() || r.OutputHeld {
+	if svc.host.cfg.Doctor == nil || !r.Spec.AllowsFilesOnly() || r.OutputHeld {
 		return "", nil
 	}
-	inv, err := ca.Doctor(ctx, r.Spec.Name)
-	return cmp.Or(inv.WhyFilesOnly(), ca.recentRefusal(r)), err
+	inv, err := svc.host.cfg.Doctor(ctx, r.Spec.Name)
+	return cmp.Or(inv.WhyFilesOnly(), svc.recentRefusal(r)), err
 }
 
 // checkStillUndumpable fails from time to time if a point has only files, and could have the processes again. A container's
@@ -68,7 +68,7 @@ func (t *Taker) checkStillUndumpable(ctx context.Context) error {
 	if !t.FilesOnly() || t.Record.Spec.IsContainer() || begun.Before(t.nextDoctor) {
 		return nil
 	}
-	why, err := t.capturer.whyFilesOnly(ctx, t.e.Record())
+	why, err := t.svc.whyFilesOnly(ctx, t.svc.Record())
 	t.nextDoctor = begun.Add(min(doctorShare*time.Since(begun), searchWithin))
 	if err == nil && why == "" {
 		return errs.New(errs.Conflict, "its processes can be saved by now: the point is taken again")

@@ -18,15 +18,15 @@ import (
 
 // withFound returns r with its tree's currently discovered directories. Do not store the result. With inCommon, they
 // may include one in which another running workload has a volume.
-func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bool) (records.Record, error) {
+func (svc *Service) withFound(ctx context.Context, r records.Record, inCommon bool) (records.Record, error) {
 	if r.Spec.IsContainer() {
 		return withNamedVolumes(ctx, r)
 	}
-	if ca.Find == nil || !r.Spec.FindVolumes {
+	if svc.host.cfg.Find == nil || !r.Spec.FindVolumes {
 		return r, nil
 	}
 	var here []workload.Status
-	for _, other := range ca.Here.Store.Others(r.Spec.Name) {
+	for _, other := range svc.host.here.Store.Others(r.Spec.Name) {
 		st := workload.Status{Name: other.Spec.Name, Spec: other.Spec, State: other.State}
 		if inCommon {
 			st.Pid, st.Cgroup = other.Pid, other.Place.Cgroup
@@ -34,11 +34,11 @@ func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bo
 		here = append(here, st)
 	}
 	w := workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}
-	changed, err := ca.Local.Changed(ctx, w)
+	changed, err := svc.host.local.Changed(ctx, w)
 	if err != nil {
 		return r, err
 	}
-	dirs, err := ca.Find(ctx, w, here, changed)
+	dirs, err := svc.host.cfg.Find(ctx, w, here, changed)
 	if err == nil {
 		err = r.AddFound(dirs)
 	}
@@ -75,7 +75,7 @@ func (t *Taker) checkFound(ctx context.Context) error {
 	if begun.Before(t.nextSearch) || had.Spec.IsContainer() { // its driver notices more volumes
 		return nil
 	}
-	now, err := t.capturer.withFound(ctx, had, true)
+	now, err := t.svc.withFound(ctx, had, true)
 	if err != nil {
 		return err
 	}

@@ -28,20 +28,19 @@ type Tracking func(ctx context.Context, name string, source tree.SourceTree) (tr
 // points.Guard.Suspend.
 type Taker struct {
 	*snapshot.Points
-	capturer *Capturer
-	e        *Entry
+	svc *Service
 	// nextSearch is when the tree's directories are searched for again.
 	nextSearch time.Time
 	nextDoctor time.Time // see checkStillUndumpable
 }
 
 // PointsOf returns a Taker for a workload's restore points.
-func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
-	e, err := ca.Registry.Listed(name)
+func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+	svc, err := h.listed(name)
 	if err != nil {
 		return nil, errors.Join(err, points.ErrOver)
 	}
-	r := e.Record()
+	r := svc.Record()
 	if err := r.MayChange("take a point of"); err != nil {
 		return nil, err
 	}
@@ -52,53 +51,53 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	default:
 		return nil, errs.New(errs.Conflict, "service %s is %s: %w", name, r.State, points.ErrOver)
 	}
-	if err := ca.Fit(); err != nil {
+	if err := h.cfg.Fit(); err != nil {
 		return nil, err
 	}
-	if err := ca.Here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
+	if err := h.here.Keeper(name).MayDump(ctx, r.Watched()); err != nil {
 		return nil, err
 	}
 	// No tracker can attach while a lazy restore is still filling in the tree's memory.
-	_ = snapshot.FillerOf(ca.Here, name).Filled(ctx) // it fails if there is no filler
+	_ = snapshot.FillerOf(h.here, name).Filled(ctx) // it fails if there is no filler
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(ca.Attached.Protect(ctx, name), ca.Services.Pin(ctx, name)); err != nil {
+	if err := h.Pin(ctx, name); err != nil {
 		return nil, err
 	}
-	if err := e.WithLock(ctx, func() (err error) { r, err = ca.refreshLocked(ctx, e); return err }); err != nil {
+	if err := svc.WithLock(ctx, func() (err error) { r, err = svc.refreshLocked(ctx); return err }); err != nil {
 		return nil, err
 	}
-	if r, err = ca.withFound(ctx, r, true); err != nil {
+	if r, err = svc.withFound(ctx, r, true); err != nil {
 		return nil, err
 	}
-	t := &Taker{capturer: ca, e: e}
-	if t.Points, err = ca.newPoints(ctx, e, r, tracking); err != nil {
+	t := &Taker{svc: svc}
+	if t.Points, err = svc.newPoints(ctx, r, tracking); err != nil {
 		return nil, err
 	}
 	t.Sharers = t.sharers
-	ca.copied.Store(name, volumes.MemberOf(r.Spec, ""))
+	h.copied.Store(name, volumes.MemberOf(r.Spec, ""))
 	return t, nil
 }
 
 // newPoints begins to track r's tree, or only its files if it cannot be dumped.
-func (ca *Capturer) newPoints(ctx context.Context, e *Entry, r records.Record, tracking Tracking) (*snapshot.Points, error) {
-	s := ca.subject(ctx, r)
-	thawed := func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) }
-	why, err := ca.whyFilesOnly(ctx, r)
+func (svc *Service) newPoints(ctx context.Context, r records.Record, tracking Tracking) (*snapshot.Points, error) {
+	s := svc.subject(ctx, r)
+	thawed := func(ctx context.Context) (context.Context, func()) { return svc.whileThawed(ctx) }
+	why, err := svc.whyFilesOnly(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if why != "" {
 		return snapshot.NewFilePoints(s, why, thawed)
 	}
-	src, err := ca.Mover.TreeOf(ctx, e, r)
+	src, err := svc.treeOf(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	tracker, err := tracking(ctx, "", src)
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", svc.Name, err)
 	}
 	return snapshot.NewPoints(s, tracker, thawed)
 }
@@ -106,13 +105,13 @@ func (ca *Capturer) newPoints(ctx context.Context, e *Entry, r records.Record, t
 // Close implements points.Taker.
 func (t *Taker) Close() {
 	t.Points.Close()
-	t.capturer.copied.Delete(t.e.Name)
+	t.svc.host.copied.Delete(t.svc.Name)
 }
 
 // Take implements points.Taker. with freezes the members of a set at one instant. If one tree's freeze has to be
 // repeated, those of all are.
 func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
-	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
+	if err := t.svc.host.execs.Disconnect(ctx, t.svc.Name); err != nil {
 		return taken, err
 	}
 	if err := t.checkStillUndumpable(ctx); err != nil {
@@ -134,7 +133,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
 		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
-		taken.Contents.Memory = workload.Rebuilt(t.e.Status().Memory())
+		taken.Contents.Memory = workload.Rebuilt(t.svc.Status().Memory())
 	}
 	if err == nil {
 		err = t.checkFound(ctx)
@@ -145,8 +144,8 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 // Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets
 // m.
 func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
-	e := t.e
-	unlock, err := e.Lock(ctx)
+	svc := t.svc
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return taken, err
 	}
@@ -168,13 +167,13 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 	defer dir.Close()
 	var options engine.Options
 	if !t.FilesOnly() {
-		options, err = t.capturer.Dumper.Options(ctx, r)
+		options, err = t.svc.dumpOptions(ctx, r)
 	}
 	if err != nil {
 		return taken, err
 	}
-	defer t.capturer.Execs.Pause(ctx, e.Name)()
-	resume, err := t.capturer.Outputs.PauseInputLocked(e, t.First(), &taken)
+	defer t.svc.host.execs.Pause(ctx, svc.Name)()
+	resume, err := svc.pauseInputLocked(t.First(), &taken)
 	if err != nil {
 		return taken, err
 	}
@@ -186,11 +185,11 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 		stats, err = snapshot.Commit(ctx, hold)
 	}
 	if err == nil {
-		err = t.capturer.Here.Keeper(e.Name).Forget(ctx)
+		err = t.svc.host.here.Keeper(svc.Name).Forget(ctx)
 	}
 	if err != nil {
 		tellOthers() // they may be paused, and must not wait until this tree has resumed
-		return taken, errors.Join(err, t.capturer.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {}))
+		return taken, errors.Join(err, svc.undoDump(context.WithoutCancel(ctx), func(bool) {}))
 	}
 	taken.Pause = stats.Frozen
 	return taken, nil
@@ -198,7 +197,7 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 
 // same returns the current record. It fails unless the taker's original tree is still running.
 func (t *Taker) same(ctx context.Context) (records.Record, error) {
-	r, err := t.capturer.Dumper.PrepareLocked(ctx, t.e, "take a point of")
+	r, err := t.svc.prepareDumpLocked(ctx, "take a point of")
 	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
 		err = errs.New(errs.Conflict, "service %s is %s, or has been restarted meanwhile", r.Spec.Name, r.State)
 	}
@@ -229,14 +228,14 @@ var errFrozen = errs.New(errs.Conflict, "the service is frozen: its lease has en
 // whileThawed returns a context that ends with errFrozen once the tree is frozen because its failover lease has run
 // out. A memory tracker would otherwise wait for each frozen thread in turn. Meanwhile the hosts that store the
 // workload's points could not accept any from its next owner.
-func (ca *Capturer) whileThawed(ctx context.Context, e *Entry) (context.Context, func()) {
-	group := e.Record().Place.Cgroup
+func (svc *Service) whileThawed(ctx context.Context) (context.Context, func()) {
+	group := svc.Record().Place.Cgroup
 	if _, leased := freezer.Left(group); !leased {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	check := func() {
-		if freezer.Lapsed(group) || e.Record().State == workload.Fenced {
+		if freezer.Lapsed(group) || svc.Record().State == workload.Fenced {
 			cancel(errFrozen)
 		}
 	}

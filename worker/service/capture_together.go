@@ -17,9 +17,9 @@ import (
 // sharers lists the processes of the other protected workloads that have a volume in common with the tree.
 func (t *Taker) sharers() (pids []int) {
 	own := volumes.MemberOf(t.Record.Spec, "")
-	for _, value := range t.capturer.copied.Range {
+	for _, value := range t.svc.host.copied.Range {
 		if other, ok := value.(volumes.Member); ok && other.Name != own.Name && volumes.NewCommon(own, []volumes.Member{other}) != nil {
-			pids = append(pids, t.capturer.Here.Store.Get(other.Name).Pids()...)
+			pids = append(pids, t.svc.host.here.Store.Get(other.Name).Pids()...)
 		}
 	}
 	return pids

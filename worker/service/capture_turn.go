@@ -26,8 +26,8 @@ func (u *turn) ready(ctx context.Context) (again bool) {
 	return u.with.Prepare(ctx, func() {
 		t := u.taker
 		var unlock func()
-		if unlock, u.err = t.capturer.lockTree(ctx, t.e, allReaders); u.err == nil {
-			u.undo = []func(){t.Driver.Inspector.HoldChecks(ctx, t.capturer.Log, t.Record.Spec, t.Record.Place.Cgroup), unlock}
+		if unlock, u.err = t.svc.lockTree(ctx, allReaders); u.err == nil {
+			u.undo = []func(){t.Driver.Inspector.HoldChecks(ctx, t.svc.host.log, t.Record.Spec, t.Record.Place.Cgroup), unlock}
 		}
 	})
 }

@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"drover/internal/model/workload"
-	"drover/worker/attached"
 	"drover/worker/driver/container/compose"
 	"drover/worker/records"
-	"drover/worker/resources"
 )
 
 // The code in compose*.go looks after the compose projects that have workloads on this host. It says which services are down or
@@ -19,11 +17,7 @@ import (
 
 // projectController looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
 type projectController struct {
-	Here     *resources.Host
-	Registry *Registry
-	Attached *attached.Controller
-	// Supervise is called after a change of a workload's record.
-	Supervise func(*Entry)
+	host *Host
 
 	mu       sync.Mutex // guards the next three
 	all      compose.Containers
@@ -73,13 +67,13 @@ func (c *projectController) Describe(st workload.Status) {
 	all, last := c.all.Of(st.Project.Name), c.last
 	c.mu.Unlock()
 	workloads := map[string]string{} // by container
-	for _, m := range c.Here.Store.Members(st.Project.Name) {
+	for _, m := range c.host.here.Store.Members(st.Project.Name) {
 		s, name := m.Place.Project()
 		if workloads[name] = m.Spec.Name; all.Named(name).ID == "" {
 			all = append(all, compose.Container{Service: s, ID: m.Service.Name, Name: name})
 		}
 	}
-	r := c.Here.Store.Get(st.Name)
+	r := c.host.here.Store.Get(st.Name)
 	own, _ := r.Place.Project()
 	for _, other := range all.Before(own) {
 		if name := workloads[other.Name]; name != "" {

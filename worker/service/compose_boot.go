@@ -16,7 +16,7 @@ func (c *projectController) Boots(ctx context.Context, r records.Record) bool {
 	if r.ProjectName() == "" {
 		return false
 	}
-	unit, _ := c.Attached.ProjectUnit(r.ProjectName())
+	unit, _ := c.host.attached.ProjectUnit(r.ProjectName())
 	d, err := unit.Describe(ctx)
 	return d.Enabled || unit.Enabled && (unit.Unwritten || err != nil)
 }
@@ -27,7 +27,7 @@ func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bo
 	if !c.Boots(ctx, *r) {
 		return r.ProjectName() != "" && r.State == workload.Lost && r.Service.Pinned && r.Service.Boots
 	}
-	wasDown := !slices.ContainsFunc(c.Here.Store.Members(r.ProjectName()), func(m records.Record) bool { return m.State != workload.Exited || m.StartDue })
+	wasDown := !slices.ContainsFunc(c.host.here.Store.Members(r.ProjectName()), func(m records.Record) bool { return m.State != workload.Exited || m.StartDue })
 	if wasDown && r.Stopping == "" && r.Service.Pinned {
 		r.State, r.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
 	}
@@ -37,12 +37,12 @@ func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bo
 // isUnconfirmed reports whether a protected member had ended before the last boot, which has retired the project's compose
 // files in its name too. Such a member does not ask the cluster for its owner.
 func (c *projectController) isUnconfirmed(r records.Record) bool {
-	return r.State == workload.Exited && r.Service.Pinned && r.Boot != c.Registry.Boot && r.Stopping != records.Relinquished
+	return r.State == workload.Exited && r.Service.Pinned && r.Boot != c.host.boot && r.Stopping != records.Relinquished
 }
 
 // confirmEnded gives compose the unconfirmed members back, once the cluster has confirmed another member.
 func (c *projectController) confirmEnded(ctx context.Context, members []records.Record) {
-	boot := c.Registry.Boot
+	boot := c.host.boot
 	if !slices.ContainsFunc(members, func(m records.Record) bool {
 		return m.Service.Pinned && m.Boot == boot && (m.State == workload.Running || m.StartDue)
 	}) {
@@ -52,7 +52,7 @@ func (c *projectController) confirmEnded(ctx context.Context, members []records.
 		if !c.isUnconfirmed(m) {
 			continue
 		}
-		e := c.Registry.Entry(m.Spec.Name)
+		e := c.host.service(m.Spec.Name)
 		err := e.WithLock(ctx, func() error {
 			r := e.Record()
 			if !c.isUnconfirmed(r) || r.Settled != boot {
@@ -64,10 +64,10 @@ func (c *projectController) confirmEnded(ctx context.Context, members []records.
 			if err := manager.ReinstateStarts(kinds.Driver(r.Spec).Guard.Guarded(r)); err != nil {
 				return err
 			}
-			return c.Here.Store.Put(r)
+			return c.host.here.Store.Put(r)
 		})
-		if c.Supervise(e); err != nil {
-			c.Here.Log.Warn("cannot give a service back to compose; retrying", "workload", e.Name, "error", err)
+		if e.supervise(); err != nil {
+			c.host.here.Log.Warn("cannot give a service back to compose; retrying", "workload", e.Name, "error", err)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (c *projectController) Check(ctx context.Context) []reason.Reason {
 		newSince: map[string]time.Time{}, downSince: map[string]time.Time{}, loopedAt: map[string]time.Time{},
 	}
 	projects := map[string][]records.Record{}
-	for _, r := range c.Here.Store.Others("") {
+	for _, r := range c.host.here.Store.Others("") {
 		if name := r.ProjectName(); name != "" && r.Stopping != records.Relinquished && r.State != workload.Fenced {
 			projects[name], now.done[r.Spec.Name] = append(projects[name], r), c.last.done[r.Spec.Name] // until docker is asked again
 		}

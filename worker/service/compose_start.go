@@ -75,14 +75,14 @@ func (c *projectController) prepareLocked(ctx context.Context, r records.Record)
 	if err != nil {
 		return "", waited < servicesWithin, err
 	}
-	is, members := all.Named(name), c.Here.Store.Members(own.Project)
+	is, members := all.Named(name), c.host.here.Store.Members(own.Project)
 	if is.Runs() {
 		return "", false, nil
 	}
 	if isLaunching || slices.ContainsFunc(members, func(m records.Record) bool { return c.holdsUp(m, waited) }) {
 		return "", true, nil
 	}
-	unit, mayStart := c.Attached.ProjectUnit(own.Project)
+	unit, mayStart := c.host.attached.ProjectUnit(own.Project)
 	d, _ := unit.Describe(ctx) // then compose is called without it
 	hasLaunched := l != nil && l.ended.After(due.since)
 	useUnit := d.File != "" && !hasLaunched && c.isAllDown(all.Of(own.Project), members)
@@ -118,8 +118,8 @@ func (c *projectController) dueLocked(r records.Record) *dueStart {
 func (c *projectController) launchLocked(name, service string, run func(context.Context) error) {
 	l := &launch{service: service, done: make(chan struct{})}
 	c.launches[name] = l
-	c.Here.Log.Info("compose creates containers that were removed", "project", name, "service", service)
-	c.Here.Go(func(ctx context.Context) {
+	c.host.here.Log.Info("compose creates containers that were removed", "project", name, "service", service)
+	c.host.here.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, composeWithin)
 		defer cancel()
 		defer close(l.done)
@@ -130,7 +130,7 @@ func (c *projectController) launchLocked(name, service string, run func(context.
 
 // holdsUp reports whether a start that has waited so long has to wait for a member.
 func (c *projectController) holdsUp(m records.Record, waited time.Duration) bool {
-	lacksAddress := m.StartDue && m.Spec.Address != "" && m.AddressKept != c.Registry.Boot
+	lacksAddress := m.StartDue && m.Spec.Address != "" && m.AddressKept != c.host.boot
 	isComing := m.State == workload.Starting || m.Asks || m.HasEnded() && m.Service.Returns || c.isUnconfirmed(m) || lacksAddress
 	return isComing && waited < membersWithin || m.HasEnded() && !m.StartDue && waited < ordersWithin
 }
@@ -138,7 +138,7 @@ func (c *projectController) holdsUp(m records.Record, waited time.Duration) bool
 // isAllDown reports whether the project's unit may run: it would disturb no container, and start none that has to stay down.
 func (c *projectController) isAllDown(all compose.Containers, members []records.Record) bool {
 	return !slices.ContainsFunc(all, compose.Container.Runs) &&
-		!slices.ContainsFunc(members, func(m records.Record) bool { return !m.Armed(c.Registry.Boot) })
+		!slices.ContainsFunc(members, func(m records.Record) bool { return !m.Armed(c.host.boot) })
 }
 
 // awaitsServices reports whether a service depends on one that is about to start, to become healthy or to complete.

@@ -64,15 +64,15 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
-	own.here.DrillLog, own.restorer.IsTrial = h.here.FailedLog(name), req.Trial
+	own.here.DrillLog, own.isTrial = h.here.FailedLog(name), req.Trial
 	var saved *manager.Saved
 	var was, isolated workload.Spec
 	set := barrier.RestoreMemberOf(ctx)
-	own.restorer.ForDrill = func(ctx context.Context, stored local.Stored) (err error) {
+	own.forDrill = func(ctx context.Context, stored local.Stored) (err error) {
 		own.here.DrillLocal, err = h.local.ForDrill(ctx, was, set.Names(), stored, filepath.Join(h.drillState(id), "local"))
 		return err
 	}
-	st, failed := own.restorer.RestoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
+	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
 			return err
 		}

@@ -2,13 +2,10 @@ package service
 
 import (
 	"context"
-	"log/slog"
-	"sync/atomic"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	"drover/worker/driver"
 	"drover/worker/driver/kinds"
 	"drover/worker/keeper"
@@ -22,87 +19,70 @@ import (
 // options, the engine, the firewall rules that CRIU leaves, and the undoing of a dump that did not finish. Start with
 // Dumper.
 
-// Dumper prepares and cleans up the dumps of a host's trees.
-type Dumper struct {
-	Here     *resources.Host
-	Log      *slog.Logger
-	Registry *Registry
-	Keepers  *Keepers
-
-	// Inspect finds the options that CRIU needs for a tree. It may be nil.
-	Inspect func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
-	// Frozen checks a tree while it is frozen for its dump. It may be nil.
-	Frozen func(spec workload.Spec, t engine.Tree, held bool) error
-	// Features returns what this host's CRIU can do.
-	Features func(context.Context) engine.Features
-
-	tested Table[atomic.Value] // a testedKeeper
-}
-
-// Options combines the options from inspecting the tree with those for the mounts and namespaces that drover set
+// dumpOptions combines the options from inspecting the tree with those for the mounts and namespaces that drover set
 // up.
-func (du *Dumper) Options(ctx context.Context, r records.Record) (engine.Options, error) {
+func (svc *Service) dumpOptions(ctx context.Context, r records.Record) (engine.Options, error) {
 	opts := driver.SafeOptions
-	if du.Inspect != nil && !resources.GonePid(r.Pid) {
-		inspected, _, err := du.Inspect(ctx, r.Spec, r.Tree())
+	if svc.host.cfg.Inspect != nil && !resources.GonePid(r.Pid) {
+		inspected, _, err := svc.host.cfg.Inspect(ctx, r.Spec, r.Tree())
 		if err != nil {
 			return opts, errs.New(errs.KindOf(err), "inspect service %s: %w", r.Spec.Name, err)
 		}
 		opts = driver.WithSafe(inspected)
 	}
-	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && du.mayHideFilter(ctx, r)
-	external, err := kinds.Driver(r.Spec).Source.External(ctx, du.Here, r)
+	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && svc.mayHideFilter(ctx, r)
+	external, err := kinds.Driver(r.Spec).Source.External(ctx, svc.host.here, r)
 	opts.External = driver.MergeExternal(opts.External, external)
 	return opts, err
 }
 
-// Engine returns the engine that dumps r's tree through its keeper k.
-func (du *Dumper) Engine(k *keeper.Client, r records.Record) engine.Engine {
+// dumpEngine returns the engine that dumps r's tree through its keeper k.
+func (svc *Service) dumpEngine(k *keeper.Client, r records.Record) engine.Engine {
 	var check func(engine.Tree) error
-	if du.Frozen != nil {
-		check = func(t engine.Tree) error { return du.Frozen(r.Spec, t, r.Role == migration.Source) }
+	if svc.host.cfg.Frozen != nil {
+		check = func(t engine.Tree) error { return svc.host.cfg.Frozen(r.Spec, t, r.Role == migration.Source) }
 	}
-	return kinds.Driver(r.Spec).DumpEngine(du.Here, r, k, check)
+	return kinds.Driver(r.Spec).DumpEngine(svc.host.here, r, k, check)
 }
 
-// RecordNetworkLock notes in r the network lock of a dump that left the tree stopped, and removes the lock of any
+// recordNetworkLock notes in r the network lock of a dump that left the tree stopped, and removes the lock of any
 // earlier such dump. A network lock is the set of firewall rules that drop the packets of dumped TCP connections.
-func (du *Dumper) RecordNetworkLock(r *records.Record) error {
-	lock := du.Here.Keeper(r.Spec.Name).NetworkLock()
+func (svc *Service) recordNetworkLock(r *records.Record) error {
+	lock := svc.host.here.Keeper(r.Spec.Name).NetworkLock()
 	if lock == "" || lock == r.Place.Lock { // this was done before
 		return nil
 	}
-	if err := du.Here.RemoveLock(r.Spec, r.Place.Lock); err != nil {
+	if err := svc.host.here.RemoveLock(r.Spec, r.Place.Lock); err != nil {
 		return err
 	}
 	r.Place.Lock = lock
 	return nil
 }
 
-// UnlockDead removes the network lock of a tree whose final state is dead. It removes the address and the processes
+// unlockDead removes the network lock of a tree whose final state is dead. It removes the address and the processes
 // first, because without the lock the host would reset the tree's connections.
-func (du *Dumper) UnlockDead(ctx context.Context, k *keeper.Client, r records.Record) error {
+func (svc *Service) unlockDead(ctx context.Context, k *keeper.Client, r records.Record) error {
 	lock := k.NetworkLock()
 	if lock == "" { // this was done before
 		return nil
 	}
-	if err := du.Here.Disconnect(ctx, r.Spec); err != nil {
+	if err := svc.host.here.Disconnect(ctx, r.Spec); err != nil {
 		return err
 	}
 	if err := cgroup.Group(r.Place.Cgroup).Kill(ctx); err != nil {
 		return err
 	}
-	return du.Here.RemoveLock(r.Spec, lock)
+	return svc.host.here.RemoveLock(r.Spec, lock)
 }
 
-// ShutGate holds back new connections to r's tree, so that none is half open at the freeze. stays says that the tree's
+// shutGate holds back new connections to r's tree, so that none is half open at the freeze. stays says that the tree's
 // address does not move with it. If that fails, the tree is dumped without a gate, which most trees do not need.
-func (du *Dumper) ShutGate(r records.Record, stays bool, b sockets.Bridged) *sockets.Gate {
-	netns := kinds.Driver(r.Spec).Inspector.NetNS(du.Here, r)
+func (svc *Service) shutGate(r records.Record, stays bool, b sockets.Bridged) *sockets.Gate {
+	netns := kinds.Driver(r.Spec).Inspector.NetNS(svc.host.here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
 	g, err := sockets.ShutGate(sockets.GatedTree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
 	if err != nil {
-		du.Log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
+		svc.host.log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
 	}
 	return g
 }
@@ -110,16 +90,16 @@ func (du *Dumper) ShutGate(r records.Record, stays bool, b sockets.Bridged) *soc
 // mayHideFilter reports whether a tree's keeper can hide drover's seccomp filter from the CRIU of this host
 // (engine.Options.NoRing). That depends on CRIU's internals, and the keeper may be of an earlier release than the
 // worker. Without it, the filter is dumped like any other, which takes a little longer.
-func (du *Dumper) mayHideFilter(ctx context.Context, r records.Record) bool {
-	now := testedKeeper{criu: du.Features(ctx).Version, pid: r.Pid, birth: r.Birth}
+func (svc *Service) mayHideFilter(ctx context.Context, r records.Record) bool {
+	now := testedKeeper{criu: svc.host.cfg.features(ctx).Version, pid: r.Pid, birth: r.Birth}
 	if !engine.Older("4.2.99", now.criu) { // every release was tested with 4.2
 		return true
 	}
-	known := du.tested.Of(du.Registry.Entry(r.Spec.Name))
+	known := &svc.testedKeeper
 	if known.Load() == now {
 		return true
 	}
-	if f, err := du.Here.Keeper(r.Spec.Name).Probe(ctx); err != nil || f.Untested() {
+	if f, err := svc.host.here.Keeper(r.Spec.Name).Probe(ctx); err != nil || f.Untested() {
 		return false
 	}
 	known.Store(now)

@@ -18,48 +18,48 @@ import (
 // resumes, and undoing the dump is retried until it succeeds. The marker file of the dump (keeper.Client.Dumped) stays
 // until then.
 
-// Undo resumes a tree after an unfinished checkpoint. It calls then once the dump is cleaned up, now
-// or later. undone is false if the final state had already been applied, and so remains. The caller may hold e's lock.
-func (du *Dumper) Undo(ctx context.Context, e *Entry, then func(undone bool)) error {
-	r := e.Record()
-	if !du.Here.Keeper(e.Name).Dumped() {
+// undoDump resumes a tree after an unfinished checkpoint. It calls then once the dump is cleaned up, now
+// or later. undone is false if the final state had already been applied, and so remains. The caller may hold the lock.
+func (svc *Service) undoDump(ctx context.Context, then func(undone bool)) error {
+	r := svc.Record()
+	if !svc.host.here.Keeper(svc.Name).Dumped() {
 		then(true)
 		return nil
 	}
-	undone, err := du.undoOnceLocked(ctx, e)
+	undone, err := svc.undoDumpOnceLocked(ctx)
 	if err == nil {
 		then(undone)
 		return nil
 	}
 	err = errs.New(errs.KindOf(err), "the service may stand still; this is tried again: %w", err)
-	e.SetTrouble(err.Error())
-	du.Log.Error("a checkpoint could not be undone", "workload", e.Name, "error", err)
-	du.Registry.Go(func() {
-		du.retryUndo(e, r, then)
+	svc.SetTrouble(err.Error())
+	svc.host.log.Error("a checkpoint could not be undone", "workload", svc.Name, "error", err)
+	svc.host.inBackground(func() {
+		svc.retryUndoDump(r, then)
 	})
 	return err
 }
 
-// retryUndo retries for Undo until it succeeds or the tree exits.
-func (du *Dumper) retryUndo(e *Entry, was records.Record, then func(undone bool)) {
+// retryUndoDump retries for Undo until it succeeds or the tree exits.
+func (svc *Service) retryUndoDump(was records.Record, then func(undone bool)) {
 	for {
-		if !wait.Sleep(du.Registry.Context(), retryEvery) { // there is no event to wait for
+		if !wait.Sleep(svc.host.ctx, retryEvery) { // there is no event to wait for
 			return
 		}
-		unlock, err := e.Lock(du.Registry.Context())
+		unlock, err := svc.Lock(svc.host.ctx)
 		if err != nil {
 			return
 		}
-		r := e.Record()
-		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !du.Here.Keeper(e.Name).Dumped()
+		r := svc.Record()
+		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !svc.host.here.Keeper(svc.Name).Dumped()
 		if !over {
-			undone, err := du.undoOnceLocked(du.Registry.Context(), e)
+			undone, err := svc.undoDumpOnceLocked(svc.host.ctx)
 			if over = err == nil; over {
 				then(undone)
 			}
 		}
 		if over {
-			e.SetTrouble("")
+			svc.SetTrouble("")
 		}
 		unlock()
 		if over {
@@ -68,25 +68,25 @@ func (du *Dumper) retryUndo(e *Entry, was records.Record, then func(undone bool)
 	}
 }
 
-// PrepareLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
+// prepareDumpLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
 // marker file a new one would overwrite. It also replaces an outdated keeper, if it can. It refuses a tree
 // that is being moved; what names the caller's purpose in that error.
-func (du *Dumper) PrepareLocked(ctx context.Context, e *Entry, what string) (records.Record, error) {
-	if err := e.Record().MayChange(what); err != nil {
-		return e.Record(), err
+func (svc *Service) prepareDumpLocked(ctx context.Context, what string) (records.Record, error) {
+	if err := svc.Record().MayChange(what); err != nil {
+		return svc.Record(), err
 	}
-	du.Here.ShrinkUDPBuffers(e.Name)
-	if du.Here.Keeper(e.Name).Dumped() {
-		if _, err := du.undoOnceLocked(ctx, e); err != nil {
-			return e.Record(), err
+	svc.host.here.ShrinkUDPBuffers(svc.Name)
+	if svc.host.here.Keeper(svc.Name).Dumped() {
+		if _, err := svc.undoDumpOnceLocked(ctx); err != nil {
+			return svc.Record(), err
 		}
 	}
-	return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
+	return svc.Record(), svc.upgradeKeeperLocked(ctx)
 }
 
-// undoOnceLocked makes one attempt to clean up an unfinished checkpoint. The caller holds e's lock.
-func (du *Dumper) undoOnceLocked(ctx context.Context, e *Entry) (undone bool, err error) {
-	r, k := e.Record(), du.Here.Keeper(e.Name)
+// undoDumpOnceLocked makes one attempt to clean up an unfinished checkpoint. The caller holds the lock.
+func (svc *Service) undoDumpOnceLocked(ctx context.Context) (undone bool, err error) {
+	r, k := svc.Record(), svc.host.here.Keeper(svc.Name)
 	err = k.Undo(ctx, r.Tree())
 	applied := errors.Is(err, engine.ErrDecided)
 	if applied { // the final state was applied, but not recorded
@@ -94,32 +94,32 @@ func (du *Dumper) undoOnceLocked(ctx context.Context, e *Entry) (undone bool, er
 		if unsealed != nil {
 			m.Final = migration.Running // other final states are applied only after sealing
 		}
-		err = du.RecordFinalState(ctx, e, r, m.Final, m.KeepStopped)
+		err = svc.recordFinalState(ctx, r, m.Final, m.KeepStopped)
 	}
 	if err != nil {
-		return false, errs.New(errs.KindOf(err), "let service %s go on, whose last checkpoint has failed: %w", e.Name, err)
+		return false, errs.New(errs.KindOf(err), "let service %s go on, whose last checkpoint has failed: %w", svc.Name, err)
 	}
-	du.Log.Warn("a checkpoint was interrupted", "workload", e.Name, "goes on", !applied)
+	svc.host.log.Warn("a checkpoint was interrupted", "workload", svc.Name, "goes on", !applied)
 	return !applied, k.Forget(ctx)
 }
 
-// RecordFinalState records that a checkpoint has left the tree stopped or dead. It runs before the dump's marker file
+// recordFinalState records that a checkpoint has left the tree stopped or dead. It runs before the dump's marker file
 // is removed, so it is repeated after a crash. A dead tree's exit is recorded by package follow.
-func (du *Dumper) RecordFinalState(
-	ctx context.Context, e *Entry, r records.Record, final migration.FinalState, stopped []int,
+func (svc *Service) recordFinalState(
+	ctx context.Context, r records.Record, final migration.FinalState, stopped []int,
 ) error {
 	switch final {
 	case migration.Stopped:
-		if err := du.RecordNetworkLock(&r); err != nil {
+		if err := svc.recordNetworkLock(&r); err != nil {
 			return err
 		}
 		r.State, r.KeepStopped = workload.Stopped, stopped
-		return du.Here.Store.Put(r)
+		return svc.host.here.Store.Put(r)
 	case migration.Dead:
-		r = e.Record()
+		r = svc.Record()
 		r.Stopping = records.ByCheckpoint
-		e.KeepLocked(r)
-		if err := du.UnlockDead(ctx, du.Here.Keeper(e.Name), r); err != nil {
+		svc.KeepLocked(r)
+		if err := svc.unlockDead(ctx, svc.host.here.Keeper(svc.Name), r); err != nil {
 			return err
 		}
 		return cgroup.Group(r.Place.Cgroup).Kill(ctx)

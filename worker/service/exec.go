@@ -16,16 +16,16 @@ import (
 // Exec starts a command (`drover exec`) or a file copy (`drover cp`) in the namespaces of a running tree. It waits for
 // a dump that is under way.
 func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
-	e, err := h.registry.Listed(name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := r.MayChange("enter"); err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 	if err != nil {
 		return nil, err
 	}
-	return h.execs.Start(ctx, h.registry.Context(), execs.Tree{Name: name, Pid: r.Pid, Birth: r.Birth, Cgroup: r.Place.Cgroup, Env: env}, req)
+	return h.execs.Start(ctx, h.ctx, execs.Tree{Name: name, Pid: r.Pid, Birth: r.Birth, Cgroup: r.Place.Cgroup, Env: env}, req)
 }
 
 // Execs returns the commands that are open in this host's workloads.
@@ -66,5 +66,5 @@ func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeReques
 
 // prober returns the target for probes of the workload with the status st.
 func (h *Host) prober(st workload.Status) probe.Tree {
-	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.registry.Entry(st.Name).Status() }}
+	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.service(st.Name).Status() }}
 }

@@ -3,8 +3,6 @@ package service
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"drover/internal/errs"
@@ -22,112 +20,95 @@ import (
 // It only gathers facts and acts. The decisions are those of internal/model/restart. Start with Follower.Follow, then
 // next.go.
 
-// Follower follows the trees of a host's workloads, each in a background task.
-type Follower struct {
-	Here     *resources.Host
-	Log      *slog.Logger
-	Registry *Registry
-	Keepers  *Keepers
-	Services *managerController
-	Projects *projectController
-
-	// Leased reports whether this host enforces a failover lease of the workload.
-	Leased func(name string) bool
-	// OnExit is called when a tree has ended that was not being moved away. It may be nil.
-	OnExit func(workload.Status)
-
-	wakeups Table[atomic.Int64] // calls of AwaitNext since its task began; 0 if none runs
-}
-
-// Follow starts a background task that waits for the end of e's present tree and records it. Call it once for each
+// follow starts a background task that waits for the end of e's present tree and records it. Call it once for each
 // tree.
-func (fo *Follower) Follow(e *Entry) {
-	ended := e.NewTree()
-	r := e.Record()
+func (svc *Service) follow() {
+	ended := svc.NewTree()
+	r := svc.Record()
 	pid, birth, moves := r.Pid, r.Birth, r.Migration != ""
 	if !moves { // in a migration, the session watches the filler
-		fo.Registry.Go(func() { fo.watchFilling(e) })
+		svc.host.inBackground(func() { svc.watchFilling() })
 	}
-	fo.Registry.Go(func() {
-		state, err := fo.Keepers.AwaitEnd(fo.Registry.Context(), e, pid, birth)
+	svc.host.inBackground(func() {
+		state, err := svc.awaitEnd(svc.host.ctx, pid, birth)
 		if err != nil {
 			return // Close was called
 		}
-		fo.recordExit(e, pid, birth, state, ended)
+		svc.recordExit(pid, birth, state, ended)
 	})
 }
 
 // recordExit records a tree's exit and removes its host resources, except the output. It ignores a migration's source
 // tree, which is expected to die.
-func (fo *Follower) recordExit(e *Entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
+func (svc *Service) recordExit(pid int, birth uint64, s keeper.State, ended chan struct{}) {
 	defer close(ended)
-	unlock, err := e.Lock(fo.Registry.Context())
+	unlock, err := svc.Lock(svc.host.ctx)
 	if err != nil {
 		return
 	}
-	r := e.Record()
+	r := svc.Record()
 	if r.Pid != pid || r.Birth != birth || !r.Alive() || (r.Migration != "" && r.Role == migration.Source) {
 		unlock()
 		return
 	}
-	fo.NoteEnd(fo.Registry.Context(), &r, s, false)
+	svc.noteEnd(svc.host.ctx, &r, s, false)
 	r.Uncleared = true
-	e.KeepLocked(r)
-	e.Filling.Store(false)
-	fo.Services.KeepDown(fo.Registry.Context(), r)
-	fo.CleanUpLocked(fo.Registry.Context(), e, r)
-	st := e.Status()
+	svc.KeepLocked(r)
+	svc.Filling.Store(false)
+	svc.keepDown(svc.host.ctx, r)
+	svc.cleanUpLocked(svc.host.ctx, r)
+	st := svc.Status()
 	unlock()
-	fo.Supervise(e)
-	fo.Log.Info("workload ended", "workload", e.Name, "cause", r.End.Cause, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
-	if fo.OnExit != nil {
-		fo.OnExit(st)
+	svc.supervise()
+	svc.host.log.Info("workload ended", "workload", svc.Name, "cause", r.End.Cause, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
+	if svc.host.cfg.OnExit != nil {
+		svc.host.cfg.OnExit(st)
 	}
 }
 
-// ReplaceTreeLocked replaces the record old, which has no living tree, with r, and follows the new tree. begin creates
+// replaceTreeLocked replaces the record old, which has no living tree, with r, and follows the new tree. begin creates
 // that tree with its cgroup and mounts. On failure everything is undone, and old is the record again, even if it cannot be
 // saved yet.
-func (fo *Follower) ReplaceTreeLocked(
-	ctx context.Context, e *Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error,
+func (svc *Service) replaceTreeLocked(
+	ctx context.Context, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error,
 ) error {
 	var u resources.Undo
-	defer u.Run(ctx, fo.Log)
-	u.Add(func(context.Context) error { e.KeepLocked(old); return nil })
-	fo.Here.RemoveStubs(old.Spec, old.Place) // of a tree that went down with its host
-	r.Place.Volumes = old.Place.Volumes      // their files are those that the last tree left
-	if err := fo.Here.Store.Put(r); err != nil {
+	defer u.Run(ctx, svc.host.log)
+	u.Add(func(context.Context) error { svc.KeepLocked(old); return nil })
+	svc.host.here.RemoveStubs(old.Spec, old.Place) // of a tree that went down with its host
+	r.Place.Volumes = old.Place.Volumes            // their files are those that the last tree left
+	if err := svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
 	if err := begin(ctx, &r, &u); err != nil {
 		return err
 	}
 	r.Started, r.Began = time.Now().UTC(), time.Time{}
-	if err := fo.Here.Store.Put(r); err != nil {
+	if err := svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
 	if u.Keep(); r.Alive() { // else its service manager is yet to start it
-		fo.Follow(e)
+		svc.follow()
 	}
 	return nil
 }
 
-// PutBackLocked restores the record old after an incoming tree has failed, even if it cannot be saved yet. s is its
+// putBackLocked restores the record old after an incoming tree has failed, even if it cannot be saved yet. s is its
 // service, which is rearmed if it was armed.
-func (fo *Follower) PutBackLocked(e *Entry, old records.Record, s records.Service) {
+func (svc *Service) putBackLocked(old records.Record, s records.Service) {
 	if s.New {
 		old.Service = s
 		old.Service.Departs()
 	}
-	e.KeepLocked(old)
-	fo.Supervise(e)
+	svc.KeepLocked(old)
+	svc.supervise()
 }
 
-// TakeAddress gives this host the address of a service that is about to start here, unless another machine has it.
-func (fo *Follower) TakeAddress(ctx context.Context, s workload.Spec) error {
-	a := fo.Here.Address(s)
-	for _, other := range fo.Here.Store.Others(s.Name) {
-		if other.Alive() && fo.Here.Address(other.Spec).Addr() == a.Addr() {
+// takeAddress gives this host the address of a service that is about to start here, unless another machine has it.
+func (h *Host) takeAddress(ctx context.Context, s workload.Spec) error {
+	a := h.here.Address(s)
+	for _, other := range h.here.Store.Others(s.Name) {
+		if other.Alive() && h.here.Address(other.Spec).Addr() == a.Addr() {
 			return workload.AddressTaken(s, "service "+other.Spec.Name)
 		}
 	}
@@ -140,22 +121,22 @@ func (fo *Follower) TakeAddress(ctx context.Context, s workload.Spec) error {
 	return a.Publish(ctx)
 }
 
-// Supervise puts a workload back under normal supervision; call it after any change of its record. In the background it
+// supervise puts a workload back under normal supervision; call it after any change of its record. In the background it
 // rearms a service that is marked records.Service.Returns, retrying until that succeeds, and waits for the next tree of
 // a workload that has ended.
-func (fo *Follower) Supervise(e *Entry) {
-	if fo.AwaitNext(e); !e.Record().Service.Returns {
+func (svc *Service) supervise() {
+	if svc.awaitNext(); !svc.Record().Service.Returns {
 		return
 	}
-	ctx := fo.Registry.Context()
-	fo.Registry.Go(func() {
-		fo.AwaitFilled(e.Name) // rearming may replace the keeper, which watches the filler
+	ctx := svc.host.ctx
+	svc.host.inBackground(func() {
+		svc.host.Filled(svc.Name) // rearming may replace the keeper, which watches the filler
 		for said := ""; ; {
-			err := e.WithLock(ctx, func() error {
-				if e.Record().Stopping == records.Relinquished { // its disarming has failed, and the coordinators repeat the order
+			err := svc.WithLock(ctx, func() error {
+				if svc.Record().Stopping == records.Relinquished { // its disarming has failed, and the coordinators repeat the order
 					return nil
 				}
-				return fo.Services.RearmLocked(ctx, e)
+				return svc.rearmLocked(ctx)
 			})
 			if err == nil || ctx.Err() != nil {
 				return
@@ -166,7 +147,7 @@ func (fo *Follower) Supervise(e *Entry) {
 			}
 			if text := err.Error(); text != said {
 				said = text
-				fo.Log.Error("cannot give a service back to its manager yet; retrying", "workload", e.Name, "error", err, "next", errs.NextOf(err))
+				svc.host.log.Error("cannot give a service back to its manager yet; retrying", "workload", svc.Name, "error", err, "next", errs.NextOf(err))
 			}
 			if !wait.Sleep(ctx, retryEvery) { // there is no event to wait for
 				return

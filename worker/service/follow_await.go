@@ -26,30 +26,30 @@ const (
 	recordWithin = 5 * time.Second
 )
 
-// AwaitStart waits for the outcome of a start that was ordered at began, and returns the workload's status. It returns
+// awaitStart waits for the outcome of a start that was ordered at began, and returns the workload's status. It returns
 // once there is a new tree, the start has failed, or no tree is coming any more. was is the record of the tree to be
 // replaced, or nil.
-func (fo *Follower) AwaitStart(ctx context.Context, e *Entry, was *records.Record, began time.Time) workload.Status {
+func (svc *Service) awaitStart(ctx context.Context, was *records.Record, began time.Time) workload.Status {
 	ctx, cancel := context.WithTimeout(ctx, startsWithin)
 	defer cancel()
 	for {
-		r := e.Record()
+		r := svc.Record()
 		old := was != nil && r.Alive() && r.Pid == was.Pid && r.Birth == was.Birth
 		coming := r.State == workload.Starting || r.HasEnded() && (r.Again || r.End.Restarts() && !(r.End.Failed() && r.End.At.After(began)))
 		if !old && !coming || !wait.Sleep(ctx, pollEvery/5) { // there is no event to wait for
-			return fo.AfterGrace(ctx, e, e.Status())
+			return svc.afterGrace(ctx, svc.Status())
 		}
 	}
 }
 
-// AwaitSteady is AwaitStart, and then watches the new tree until it has settled. If it ends meanwhile, the status is that
+// awaitSteady is AwaitStart, and then watches the new tree until it has settled. If it ends meanwhile, the status is that
 // after its end.
-func (fo *Follower) AwaitSteady(ctx context.Context, e *Entry, was *records.Record, began time.Time) workload.Status {
-	st := fo.AwaitStart(ctx, e, was, began)
+func (svc *Service) awaitSteady(ctx context.Context, was *records.Record, began time.Time) workload.Status {
+	st := svc.awaitStart(ctx, was, began)
 	if st.State != workload.Running {
 		return st
 	}
-	r, exit, watched := e.Record(), e.Exited(), time.Now()
+	r, exit, watched := svc.Record(), svc.Exited(), time.Now()
 	for !closedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
 		if took := time.Since(watched); took > steadyWithin || took > steadyAfter && !isWorking(r) {
 			break
@@ -58,7 +58,7 @@ func (fo *Follower) AwaitSteady(ctx context.Context, e *Entry, was *records.Reco
 	if resources.GonePid(r.Pid) {
 		closedWithin(ctx, exit, recordWithin)
 	}
-	return e.Status()
+	return svc.Status()
 }
 
 // isWorking reports whether a process of r's tree is runnable, or waits for the disk.
@@ -69,13 +69,13 @@ func isWorking(r records.Record) bool {
 	})
 }
 
-// AfterGrace returns st, the status of a workload that was just started. If its command ends within startGrace, it
+// afterGrace returns st, the status of a workload that was just started. If its command ends within startGrace, it
 // returns the status after that end instead.
-func (fo *Follower) AfterGrace(ctx context.Context, e *Entry, st workload.Status) workload.Status {
-	exit := e.Exited()
+func (svc *Service) afterGrace(ctx context.Context, st workload.Status) workload.Status {
+	exit := svc.Exited()
 	if !st.Spec.Traits().Restarts && endsAtOnce(ctx, st, exit) {
 		notes := st.Notes
-		st = e.Status()
+		st = svc.Status()
 		st.Notes = notes
 	}
 	return st

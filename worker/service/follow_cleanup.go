@@ -9,69 +9,69 @@ import (
 	"drover/worker/resources"
 )
 
-// CleanUpLocked removes an exited tree's host resources and records that. The next worker retries after a failure.
-func (fo *Follower) CleanUpLocked(ctx context.Context, e *Entry, r records.Record) {
-	if err := fo.FreeResources(ctx, r); err != nil {
-		fo.Log.Error("cannot clean up after an exited workload", "workload", e.Name, "error", err)
+// cleanUpLocked removes an exited tree's host resources and records that. The next worker retries after a failure.
+func (svc *Service) cleanUpLocked(ctx context.Context, r records.Record) {
+	if err := svc.freeResources(ctx, r); err != nil {
+		svc.host.log.Error("cannot clean up after an exited workload", "workload", svc.Name, "error", err)
 		return
 	}
 	r.Uncleared = false
-	e.KeepLocked(r)
+	svc.KeepLocked(r)
 }
 
-// FreeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root
+// freeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root
 // are left running until the workload is removed.
-func (fo *Follower) FreeResources(ctx context.Context, r records.Record) error {
-	if r.LeaveCgroup(); r.AddressKept == fo.Registry.Boot {
+func (svc *Service) freeResources(ctx context.Context, r records.Record) error {
+	if r.LeaveCgroup(); r.AddressKept == svc.host.boot {
 		r.Spec.Address = ""
 	}
 	if r.Spec.Traits().Restarts && len(r.Pids()) > 0 {
-		if err := fo.Here.EndKeeper(ctx, r.Spec.Name); err != nil {
+		if err := svc.host.here.EndKeeper(ctx, r.Spec.Name); err != nil {
 			return err
 		}
-		return fo.Here.Disconnect(ctx, r.Spec)
+		return svc.host.here.Disconnect(ctx, r.Spec)
 	}
-	return fo.Destroy(ctx, r, resources.KeepFiles)
+	return svc.destroy(ctx, r, resources.KeepFiles)
 }
 
-// Destroy kills r's tree and removes what it has on this host. fate says what becomes of its files. The record stays.
-func (fo *Follower) Destroy(ctx context.Context, r records.Record, fate resources.Fate) error {
-	return kinds.Driver(r.Spec).Lifecycle.Remove(ctx, fo.Here, r, fate)
+// destroy kills r's tree and removes what it has on this host. fate says what becomes of its files. The record stays.
+func (svc *Service) destroy(ctx context.Context, r records.Record, fate resources.Fate) error {
+	return kinds.Driver(r.Spec).Lifecycle.Remove(ctx, svc.host.here, r, fate)
 }
 
-// Forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds
+// forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds
 // e's lock.
-func (fo *Follower) Forget(ctx context.Context, e *Entry, r records.Record, fate resources.Fate) error {
+func (svc *Service) forget(ctx context.Context, r records.Record, fate resources.Fate) error {
 	if r.HasEnded() {
-		if r.LeaveCgroup(); r.AddressKept != fo.Registry.Boot && (!r.Uncleared || r.Boot != fo.Registry.Boot) {
+		if r.LeaveCgroup(); r.AddressKept != svc.host.boot && (!r.Uncleared || r.Boot != svc.host.boot) {
 			r.Spec.Address = "" // released when the tree exited, and possibly reused
 		}
 	}
 	if fate == resources.DropOutput {
-		if err := fo.Here.RetireRoot(r); err != nil {
+		if err := svc.host.here.RetireRoot(r); err != nil {
 			return err
 		}
 	}
-	if err := fo.Destroy(ctx, r, fate); err != nil {
-		return errs.New(errs.KindOf(err), "forget service %s: %w", e.Name, err)
+	if err := svc.destroy(ctx, r, fate); err != nil {
+		return errs.New(errs.KindOf(err), "forget service %s: %w", svc.Name, err)
 	}
-	if err := r.Service.SetDataCheck(ctx, e.Name, nil); err != nil {
+	if err := r.Service.SetDataCheck(ctx, svc.Name, nil); err != nil {
 		return err
 	}
 	r.Service.Departs()
-	err := fo.Here.Store.Put(r.Left(r.Epoch))
-	fo.Supervise(e)
+	err := svc.host.here.Store.Put(r.Left(r.Epoch))
+	svc.supervise()
 	return err
 }
 
-// ForgetSuperseded is Forget for an ended workload that another host has recovered. It keeps the files, which may be
+// forgetSuperseded is Forget for an ended workload that another host has recovered. It keeps the files, which may be
 // newer than that host's, but not in their paths.
-func (fo *Follower) ForgetSuperseded(ctx context.Context, e *Entry, r records.Record) error {
-	if err := fo.Here.SetRootAside(r); err != nil {
+func (svc *Service) forgetSuperseded(ctx context.Context, r records.Record) error {
+	if err := svc.host.here.SetRootAside(r); err != nil {
 		return err
 	}
-	if err := resources.OutdatedOn(fo.Here).Outlive(r); err != nil { // managerController.GuardData repeats it
-		fo.Log.Error("an outdated copy is still in its path", "workload", e.Name, "error", err)
+	if err := resources.OutdatedOn(svc.host.here).Outlive(r); err != nil { // managerController.GuardData repeats it
+		svc.host.log.Error("an outdated copy is still in its path", "workload", svc.Name, "error", err)
 	}
-	return fo.Forget(ctx, e, r, resources.DropOutput)
+	return svc.forget(ctx, r, resources.DropOutput)
 }

@@ -17,9 +17,9 @@ import (
 // shuttingDown is replaced by tests.
 var shuttingDown = supervisor.ShuttingDown
 
-// NoteEnd notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed.
+// noteEnd notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed.
 // inRollback is restart.TreeEnded.InRollback.
-func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.State, inRollback bool) {
+func (svc *Service) noteEnd(ctx context.Context, r *records.Record, s keeper.State, inRollback bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout) // a shutdown ends the worker and the tree at once
 	defer cancel()
 	if r.Exited = s.At; s.At.IsZero() {
@@ -30,16 +30,16 @@ func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.Sta
 		Migrated: r.Migration != "", InRollback: inRollback,
 		OutOfMemory: s.Signal == int(syscall.SIGKILL) && cgroup.Group(r.Place.Cgroup).OutOfMemory(),
 	}
-	if _, err := snapshot.FillerOf(fo.Here, r.Spec.Name).Filling(); err != nil && errs.KindOf(err) == errs.Failed {
+	if _, err := snapshot.FillerOf(svc.host.here, r.Spec.Name).Filling(); err != nil && errs.KindOf(err) == errs.Failed {
 		event.FillFailure = err.Error()
 	}
 	for {
-		switch r.Apply(fo.Registry.Boot, event) {
+		switch r.Apply(svc.host.boot, event) {
 		case restart.AskShutdown:
 			event.ShuttingDown = restart.Is(shuttingDown(ctx))
 		case restart.AskEnabled:
 			now, _ := r.Service.Now(ctx) // the next boot asks again
-			event.Enabled = restart.Is(now.Boots || fo.Projects.Boots(ctx, *r))
+			event.Enabled = restart.Is(now.Boots || svc.host.projects.Boots(ctx, *r))
 		case restart.ExpirePin:
 			event.PinExpired = restart.Is(r.Service.EndBoot() == nil)
 		case restart.AskManager:

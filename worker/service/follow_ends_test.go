@@ -21,8 +21,8 @@ func TestAWorkerThatIsEndingStillSeesThatItsHostShutsDown(t *testing.T) {
 	shuttingDown = func(ctx context.Context) bool { return ctx.Err() == nil }
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	fo, r := &Follower{Registry: &Registry{}, Here: &resources.Host{RunDir: t.TempDir()}}, records.Record{Spec: workload.Spec{Name: "box"}, State: workload.Running}
-	if fo.NoteEnd(ctx, &r, keeper.State{}, false); r.End.Cause != workload.HostDown || r.State != workload.Lost {
+	svc, r := (&Host{here: &resources.Host{RunDir: t.TempDir()}, services: map[string]*Service{}}).service("box"), records.Record{Spec: workload.Spec{Name: "box"}, State: workload.Running}
+	if svc.noteEnd(ctx, &r, keeper.State{}, false); r.End.Cause != workload.HostDown || r.State != workload.Lost {
 		t.Errorf("it is %s: %+v", r.State, r.End)
 	}
 }
@@ -64,8 +64,8 @@ func TestACommandHasFinishedOnlyIfItsStatusIsKnown(t *testing.T) {
 		{"drover stops that one", records.Between{StopPending: true, Stopping: records.ByOrder}, keeper.State{Known: true}, workload.StoppedBy, false},
 	} {
 		r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.OnFailure}, State: workload.Running, Between: c.between}
-		fo := &Follower{Registry: &Registry{}, Here: &resources.Host{RunDir: t.TempDir()}}
-		if fo.NoteEnd(t.Context(), &r, c.exit, false); r.End.Cause != c.want || r.End.Restarting != c.restarts || r.Armed("") != c.restarts {
+		svc := (&Host{here: &resources.Host{RunDir: t.TempDir()}, services: map[string]*Service{}}).service("box")
+		if svc.noteEnd(t.Context(), &r, c.exit, false); r.End.Cause != c.want || r.End.Restarting != c.restarts || r.Armed("") != c.restarts {
 			t.Errorf("%s: %+v", c.what, r.End)
 		}
 	}

@@ -27,16 +27,16 @@ const (
 	askEvery  = 10 * time.Second
 )
 
-// AwaitNext waits in the background for the next tree of e, if the last one has ended. Call it after each change that
+// awaitNext waits in the background for the next tree of e, if the last one has ended. Call it after each change that
 // may allow a start. At most one task runs for a workload; a call makes that task check once more before it ends.
-func (fo *Follower) AwaitNext(e *Entry) {
-	wakeups := fo.wakeups.Of(e)
-	if !e.Record().HasEnded() || fo.Here.Drill || wakeups.Add(1) > 1 {
+func (svc *Service) awaitNext() {
+	wakeups := &svc.wakeups
+	if !svc.Record().HasEnded() || svc.host.here.Drill || wakeups.Add(1) > 1 {
 		return
 	}
-	ctx := fo.Registry.Context()
-	fo.Registry.Go(func() {
-		for w := (&waiter{follower: fo, e: e}); ; {
+	ctx := svc.host.ctx
+	svc.host.inBackground(func() {
+		for w := (&waiter{svc: svc}); ; {
 			calls := wakeups.Load()
 			if w.poll(ctx) && wait.Sleep(ctx, w.pause()) { // managers send no event for a unit that they have unloaded
 				continue
@@ -50,8 +50,7 @@ func (fo *Follower) AwaitNext(e *Entry) {
 
 // waiter waits for one workload's next tree.
 type waiter struct {
-	follower  *Follower
-	e         *Entry
+	svc       *Service
 	asked     time.Time
 	now       supervisor.Now // what the service manager answered at the time asked
 	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
@@ -63,7 +62,7 @@ type waiter struct {
 // pause returns the time until the next poll. It is longer after a failure, and for containers: asking podman takes a
 // tenth of a second.
 func (w *waiter) pause() time.Duration {
-	if w.fails != "" || w.e.Record().Spec.IsContainer() { // asking its manager is costly
+	if w.fails != "" || w.svc.Record().Spec.IsContainer() { // asking its manager is costly
 		return 5 * pollEvery
 	}
 	return pollEvery
@@ -71,16 +70,16 @@ func (w *waiter) pause() time.Duration {
 
 // poll takes the workload one step towards its next tree, and reports whether to poll again.
 func (w *waiter) poll(ctx context.Context) (again bool) {
-	fo, e := w.follower, w.e
-	err := e.WithLock(ctx, func() (err error) {
-		if again, err = true, fo.HandleBootLocked(ctx, e); err != nil {
+	fo, svc := w.svc.host, w.svc
+	err := svc.WithLock(ctx, func() (err error) {
+		if again, err = true, svc.handleBootLocked(ctx); err != nil {
 			return err
 		}
-		r, tick := e.Record(), restart.Tick{Now: time.Now()}
-		do := r.Apply(fo.Registry.Boot, tick)
+		r, tick := svc.Record(), restart.Tick{Now: time.Now()}
+		do := r.Apply(fo.boot, tick)
 		if do == restart.AskLease {
-			tick.Leased = restart.Is(fo.Leased(e.Name))
-			do = r.Apply(fo.Registry.Boot, tick)
+			tick.Leased = restart.Is(fo.cfg.Leased(svc.Name))
+			do = r.Apply(fo.boot, tick)
 		}
 		switch do {
 		case restart.Nothing:
@@ -88,26 +87,26 @@ func (w *waiter) poll(ctx context.Context) (again bool) {
 		case restart.PollManager:
 			return w.pollManager(ctx, r)
 		case restart.StartCommand:
-			fo.StartCommandLocked(ctx, e, r)
+			svc.startCommandLocked(ctx, r)
 		}
 		return nil
 	})
 	was := w.fails
 	if w.fails = ""; err != nil && ctx.Err() == nil {
 		if w.fails = "it cannot be followed through its restart: " + err.Error(); w.fails != was {
-			fo.Log.Error("cannot follow a workload's next tree; retrying", "workload", e.Name, "error", err)
+			fo.log.Error("cannot follow a workload's next tree; retrying", "workload", svc.Name, "error", err)
 		}
 	}
 	if w.fails != was {
-		e.SetTrouble(w.fails)
+		svc.SetTrouble(w.fails)
 	}
 	return again
 }
 
-// HandleBootLocked decides, once in each boot, whether an ended workload starts again; see restart.HostBooted.
-func (fo *Follower) HandleBootLocked(ctx context.Context, e *Entry) error {
-	r := e.Record()
-	if !r.RestartState(fo.Registry.Boot).AwaitsBootDecision() {
+// handleBootLocked decides, once in each boot, whether an ended workload starts again; see restart.HostBooted.
+func (svc *Service) handleBootLocked(ctx context.Context) error {
+	r := svc.Record()
+	if !r.RestartState(svc.host.boot).AwaitsBootDecision() {
 		return nil
 	}
 	boots := false
@@ -118,22 +117,22 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *Entry) error {
 		if err != nil {
 			return err
 		}
-		if now, err = fo.pinReplacement(ctx, &r, now); err != nil {
+		if now, err = svc.pinReplacement(ctx, &r, now); err != nil {
 			return err
 		}
 		asking, cancel = context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		boots = fo.Projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
+		boots = svc.host.projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
-	r.Apply(fo.Registry.Boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
-	e.KeepLocked(r)
+	r.Apply(svc.host.boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
+	svc.KeepLocked(r)
 	return nil
 }
 
 // pollManager follows the tree that a service's manager has started, or notes whether one is coming.
 func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
-	fo, e := w.follower, w.e
-	runs := fo.Projects.Runs(ctx, r)
+	fo, svc := w.svc.host, w.svc
+	runs := fo.projects.Runs(ctx, r)
 	if w.awaitsAddresses(r) || !w.signOfStart(r) && !runs {
 		return nil
 	}
@@ -146,18 +145,18 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.IsContainer()}
 	event.Manager.Up = event.Manager.Up || runs // compose has created it anew
 	for {
-		switch r.Apply(fo.Registry.Boot, event) {
+		switch r.Apply(fo.boot, event) {
 		case restart.TakeAddress:
-			if err := fo.TakeAddress(ctx, r.Spec); err != nil {
+			if err := fo.takeAddress(ctx, r.Spec); err != nil {
 				return err
 			}
-			r.AddressKept = fo.Registry.Boot
-			if e.KeepLocked(r); r.StartDue {
+			r.AddressKept = fo.boot
+			if svc.KeepLocked(r); r.StartDue {
 				w.addressed = time.Now()
 				return nil // the manager's answer is out of date by now
 			}
 		case restart.AttachTree:
-			if err := fo.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+			if err := svc.attachNext(ctx, r); err == nil || errs.KindOf(err) != errs.NotFound {
 				return err
 			}
 			event.NoTree, event.Now = true, time.Now()
@@ -171,7 +170,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 			}
 			event.Start = restart.Is(failed)
 		case restart.Save:
-			e.KeepLocked(r)
+			svc.KeepLocked(r)
 			return nil
 		default:
 			return nil
@@ -187,8 +186,8 @@ func (w *waiter) awaitsAddresses(r records.Record) bool {
 		w.dueSince = time.Time{}
 		return false
 	}
-	boot, isAwaited := w.follower.Registry.Boot, false
-	for _, other := range w.follower.Here.Store.Others(r.Spec.Name) {
+	boot, isAwaited := w.svc.host.boot, false
+	for _, other := range w.svc.host.here.Store.Others(r.Spec.Name) {
 		if other.Spec.Address != "" && other.Spec.Kind == workload.Adopt && other.Listed() {
 			w.addressed = time.Now()
 			isAwaited = isAwaited || other.AddressKept != boot && (other.StartDue || other.RestartState(boot).AwaitsBootDecision())
@@ -201,7 +200,7 @@ func (w *waiter) awaitsAddresses(r records.Record) bool {
 // start has r's manager start its service. handled says that there is nothing to record: it has to wait for another
 // service, or its new tree is followed already.
 func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err error) {
-	if w.follower.Services.StartsLater(ctx, r) {
+	if w.svc.startsLater(ctx, r) {
 		return true, nil
 	}
 	if err := resources.CheckData(r); err != nil {
@@ -210,10 +209,10 @@ func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err
 	if r.ProjectName() == "" {
 		return false, r.Service.Start(ctx)
 	}
-	if waits, err := w.follower.Projects.Start(ctx, r); waits || err != nil {
+	if waits, err := w.svc.host.projects.Start(ctx, r); waits || err != nil {
 		return waits, err
 	}
-	if err := w.follower.attachNext(ctx, w.e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+	if err := w.svc.attachNext(ctx, r); err == nil || errs.KindOf(err) != errs.NotFound {
 		return true, err
 	}
 	return false, nil
@@ -223,7 +222,7 @@ func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err
 func (w *waiter) signOfStart(r records.Record) bool {
 	group := r.Place.Cgroup
 	if w.now.Cgroup != "" {
-		group = filepath.Join(w.follower.Here.Mount, w.now.Cgroup)
+		group = filepath.Join(w.svc.host.here.Mount, w.now.Cgroup)
 	}
 	was, since := w.populated, time.Since(w.asked)
 	w.populated = cgroup.Group(group).Populated() // it stays so if the last tree has left processes behind
@@ -232,43 +231,43 @@ func (w *waiter) signOfStart(r records.Record) bool {
 
 // attachNext puts the tree that a service's manager has started under a keeper. It fails with errs.NotFound if there is
 // none. The record names the tree only afterwards, so that no clean-up after a crash can kill it.
-func (fo *Follower) attachNext(ctx context.Context, e *Entry, old records.Record) error {
-	if err := fo.Here.EndKeeper(ctx, e.Name); err != nil { // the last worker may have died after starting one
+func (svc *Service) attachNext(ctx context.Context, old records.Record) error {
+	if err := svc.host.here.EndKeeper(ctx, svc.Name); err != nil { // the last worker may have died after starting one
 		return err
 	}
 	var u resources.Undo
-	defer u.Run(ctx, fo.Log)
-	r := old.Next(fo.Registry.Boot)
+	defer u.Run(ctx, svc.host.log)
+	r := old.Next(svc.host.boot)
 	last := *old.End
 	if r.Last = &last; last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
 		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
 	}
 	r.Place.Foreign = old.Place.Foreign
-	if err := kinds.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, &r, &u); err != nil {
+	if err := kinds.Driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, &r, &u); err != nil {
 		return err
 	}
 	u.Keep()
 	r.Started, r.Began = time.Now().UTC(), time.Time{}
-	e.KeepLocked(r)
-	fo.Follow(e)
-	fo.Log.Info("a service has another tree", "workload", e.Name, "pid", r.Pid)
+	svc.KeepLocked(r)
+	svc.follow()
+	svc.host.log.Info("a service has another tree", "workload", svc.Name, "pid", r.Pid)
 	return nil
 }
 
-// StartCommandLocked starts the next tree of a workload that drover runs. A failure counts as a crash of that tree.
-func (fo *Follower) StartCommandLocked(ctx context.Context, e *Entry, old records.Record) {
-	r := old.Next(fo.Registry.Boot)
+// startCommandLocked starts the next tree of a workload that drover runs. A failure counts as a crash of that tree.
+func (svc *Service) startCommandLocked(ctx context.Context, old records.Record) {
+	r := old.Next(svc.host.boot)
 	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
-	err := fo.ReplaceTreeLocked(ctx, e, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
+	err := svc.replaceTreeLocked(ctx, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
 		defer func() { r.Restoring = nil }()
-		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, fo.Here, r, u)
+		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, r, u)
 	})
 	if err == nil {
-		fo.Log.Info("workload started again", "workload", e.Name, "pid", e.Record().Pid)
+		svc.host.log.Info("workload started again", "workload", svc.Name, "pid", svc.Record().Pid)
 		return
 	}
-	fo.Log.Error("a workload could not be started again", "workload", e.Name, "error", err)
+	svc.host.log.Error("a workload could not be started again", "workload", svc.Name, "error", err)
 	old.Exited = time.Now().UTC()
-	old.Apply(fo.Registry.Boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
-	e.KeepLocked(old)
+	old.Apply(svc.host.boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
+	svc.KeepLocked(old)
 }

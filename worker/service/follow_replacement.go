@@ -15,14 +15,14 @@ import (
 // was never followed. The boot has blocked that one by its name, or started it if an earlier release wrote the pin. It is
 // pinned and stopped, and r gets it as lost with the host: it starts when the cluster has confirmed its owner. now is what
 // the manager says of r's service, and the result is the same for the container that r has afterwards.
-func (fo *Follower) pinReplacement(ctx context.Context, r *records.Record, now supervisor.Now) (supervisor.Now, error) {
+func (svc *Service) pinReplacement(ctx context.Context, r *records.Record, now supervisor.Now) (supervisor.Now, error) {
 	was, next := r.Service, *r
 	if !was.Pinned || was.Disarmed || r.Stopping != "" {
 		return now, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	if kinds.Driver(r.Spec).Guard.Renew(ctx, fo.Here, &next); next.Service.Name == was.Name {
+	if kinds.Driver(r.Spec).Guard.Renew(ctx, svc.host.here, &next); next.Service.Name == was.Name {
 		return now, nil
 	}
 	now, err := next.Service.Now(ctx)
@@ -34,7 +34,7 @@ func (fo *Follower) pinReplacement(ctx context.Context, r *records.Record, now s
 			return now, err
 		}
 	}
-	fo.Services.BlockStarts(next)
+	svc.blockStarts(next)
 	next.State, next.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
 	*r, now.Boots = next, now.Boots || now.Up
 	return now, nil

@@ -20,11 +20,11 @@ const shutdownWithin = 80 * time.Second
 // OutlastLeased returns at once unless the host is shutting down. It then waits for the end of the trees that have
 // failover leases, which the caller goes on renewing. A lease that ran out would freeze its program while that saves
 // its data.
-func (fo *Follower) OutlastLeased(ctx context.Context) {
+func (h *Host) OutlastLeased(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, shutdownWithin)
 	defer cancel()
-	leased := slices.DeleteFunc(fo.Here.Store.All(), func(r records.Record) bool {
-		return r.State != workload.Running || r.Boot != fo.Registry.Boot || !fo.Leased(r.Spec.Name)
+	leased := slices.DeleteFunc(h.here.Store.All(), func(r records.Record) bool {
+		return r.State != workload.Running || r.Boot != h.boot || !h.cfg.Leased(r.Spec.Name)
 	})
 	asking, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -37,7 +37,7 @@ func (fo *Follower) OutlastLeased(ctx context.Context) {
 			over := func() bool { return !rootLives(r) || cgroup.Group(r.Place.Cgroup).Frozen() }
 			if r.Service.Name == "" { // systemd would tell it only after the worker's end
 				if _, err := stopProgram(ctx, r, unix.SIGTERM, over); err != nil {
-					fo.Log.Warn("cannot tell a workload that its host shuts down", "workload", r.Spec.Name, "error", err)
+					h.log.Warn("cannot tell a workload that its host shuts down", "workload", r.Spec.Name, "error", err)
 				}
 			}
 			wait.Until(ctx, pollEvery, over)

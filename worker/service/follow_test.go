@@ -1,7 +1,6 @@
 package service
 
 import (
-	"log/slog"
 	"testing"
 	"testing/synctest"
 
@@ -19,9 +18,7 @@ func TestAServiceThatWasGivenUpIsNotRearmed(t *testing.T) {
 				t.Fatal(err)
 			}
 			here := &resources.Host{Store: store, Drill: true} // waits for no next tree
-			reg := newRegistry(here)
-			defer reg.Close()
-			fo := &Follower{Here: here, Log: slog.New(slog.DiscardHandler), Registry: reg, Services: &managerController{Here: here, Registry: reg}}
+			h := bareHost(t, here)
 
 			// Its pin has expired, so rearming only takes the mark away.
 			r := records.Record{Spec: workload.Spec{Name: "db"}, State: workload.Lost}
@@ -32,7 +29,7 @@ func TestAServiceThatWasGivenUpIsNotRearmed(t *testing.T) {
 			if err := store.Put(r); err != nil {
 				t.Fatal(err)
 			}
-			fo.Supervise(reg.Entry("db"))
+			h.service("db").supervise()
 			synctest.Wait()
 			if rearmed := !store.Get("db").Service.Returns; rearmed == givenUp {
 				t.Errorf("given up: %t; rearmed: %t", givenUp, rearmed)

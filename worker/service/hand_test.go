@@ -110,25 +110,25 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "start":
 		o.Status, err = h.Start(ctx, s.Spec, s.Epoch)
 	case "replace-keeper":
-		err = h.keepers.Replace(ctx, h.registry.Entry(s.Name), s.Pid, 0)
+		err = h.service(s.Name).replaceKeeper(ctx, s.Pid, 0)
 	case "list":
 		o.List, err = h.Workloads(ctx)
 	case "get":
 		o.Status, err = h.Get(ctx, s.Name)
 	case "await-exit":
-		var e *Entry
-		if e, err = h.registry.Listed(s.Name); err == nil && e.Exited() != nil {
+		var e *Service
+		if e, err = h.listed(s.Name); err == nil && e.Exited() != nil {
 			<-e.Exited()
 		}
 		o.Status = e.Status()
 	case "restart":
-		h.orders.StopLimit = s.Limit
+		h.stopLimit = s.Limit
 		o.Status, err = h.Restart(ctx, s.Name, s.Grace)
 	case "update":
-		h.orders.StopLimit = s.Limit
+		h.stopLimit = s.Limit
 		o.Status, err = h.Update(ctx, s.Spec, s.Epoch, s.Grace)
 	case "stop":
-		h.orders.StopLimit = s.Limit
+		h.stopLimit = s.Limit
 		o.Status, err = h.Stop(ctx, s.Name, s.Signal, s.Grace)
 	case "rm":
 		err = h.Remove(ctx, s.Name, s.Force)
@@ -136,7 +136,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		o.Status, err = h.Continue(ctx, s.Name, s.Epoch)
 	case "superseded":
 		err = h.Superseded(ctx, s.Name, s.Epoch)
-		o.Status = h.registry.Entry(s.Name).Status()
+		o.Status = h.service(s.Name).Status()
 	case "withdraw":
 		o.Status, err = h.Withdraw(ctx, s.Name, s.Epoch)
 	case "rm-copy":
@@ -221,7 +221,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 
 // leaveCheckpoint takes a checkpoint as far as its hold.
 func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
-	e, err := h.registry.Listed(s.Name)
+	e, err := h.listed(s.Name)
 	if err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	opts, err := h.dumper.Options(ctx, e.Record())
+	opts, err := e.dumpOptions(ctx, e.Record())
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
 
 // commitCheckpoint takes a checkpoint as far as its final state, which nobody notes.
 func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
-	e, err := h.registry.Listed(s.Name)
+	e, err := h.listed(s.Name)
 	if err != nil {
 		return err
 	}
@@ -258,12 +258,12 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 		return err
 	}
 	defer dir.Close()
-	c, options, err := h.capturer.BeginCheckpoint(ctx, e, dir)
+	c, options, err := e.beginCheckpoint(ctx, dir)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	hold, m, err := h.capturer.DumpCheckpoint(ctx, e, c, options, s.Final)
+	hold, m, err := e.dumpCheckpoint(ctx, c, options, s.Final)
 	if err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 
 // leaveRestore takes a restore as far as its files; with Force the host goes down then, too, and with Keep it goes on to its hold.
 func (h *Host) leaveRestore(ctx context.Context, s step) error {
-	e := h.registry.Entry(s.Name)
+	e := h.service(s.Name)
 	if _, err := e.Lock(ctx); err != nil { // and keeps it to its end
 		return err
 	}
@@ -286,7 +286,7 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	}
 	defer dir.Close()
 	old := e.Record()
-	r := records.Record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.registry.Boot, Options: m.Options, Restoring: &records.Restoring{Before: old}}
+	r := records.Record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.boot, Options: m.Options, Restoring: &records.Restoring{Before: old}}
 	if s.Force {
 		r.Boot = "an earlier one"
 	}

@@ -3,10 +3,15 @@ package service
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
@@ -24,32 +29,43 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// Host manages this host's workloads. It is safe for concurrent use; changes to one workload are serialised.
+// Host has the services of this host, and what they have in common. It answers calls by the name of a service. It is safe
+// for concurrent use.
 type Host struct {
 	cfg   Config
+	log   *slog.Logger
 	here  *resources.Host
+	boot  string // the kernel's boot id; a record with another one describes a tree that a reboot has ended
 	execs *execs.Set
 
-	// Each part uses only those above it.
-	registry   *Registry
-	attached   *attached.Controller // nil in a drill
-	servers    *servers.Book        // nil in a drill
-	access     *firewall.Book       // likewise
-	local      *local.Controller    // likewise
-	keepers    *Keepers
-	services   *managerController
-	arrivals   *Checker
-	projects   *projectController
-	follower   *Follower
-	outputs    *Outputs
-	repairer   *Repairer
-	dumper     *Dumper
-	orders     *Executor
-	fencer     *Fencer
-	mover      *Mover
-	capturer   *Capturer
-	restorer   *Restorer
-	reconciler *Reconciler
+	// What follows the services to other hosts. All four are nil in a drill.
+	attached *attached.Controller
+	servers  *servers.Book
+	access   *firewall.Book
+	local    *local.Controller
+
+	projects *projectController
+
+	// These are set only in a drill.
+	isTrial  bool                                      // each restore ends with snapshot.ErrTried at best
+	forDrill func(context.Context, local.Stored) error // gets the local files of a point
+
+	ctx    context.Context // of the background tasks; ends with Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+
+	stopLimit time.Duration // how long a program may take to end; 0 is defaultLimit
+
+	restarts     singleflight.Group // the orders to restart that are under way, by name
+	notTakenOver sync.Map           // a failedTakeOver, by name
+	copied       sync.Map           // for each protected service, the volumes.Member with the directories of its points
+	refusals     sync.Map           // the last refusal of a dump for a point, by name
+	forgetting   sync.Mutex         // is held while the ended copies of a set are removed
+	projectAsked map[string]bool    // the services for which addProjectLocked has had an answer
+
+	mu       sync.Mutex // guards what follows, and the programs and root of each outgoing
+	services map[string]*Service
+	outgoing map[*Service]*outgoing // for each service whose files a move has asked for
 }
 
 // Open loads the records, reconnects to the keepers and reconciles what happened to the trees while no worker ran.
@@ -97,24 +113,24 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h.here.Peers.Join(stored)
 	h.servers.Update() // before a protected service is started
-	if err := h.reconciler.Run(ctx); err != nil {
+	if err := h.reconcile(ctx); err != nil {
 		h.Close()
 		return nil, err
 	}
 	if cfg.parent == nil {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
-		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "migrate", h.reconciler.MigrateRunning) })
-		h.here.Go(h.services.Guard)
-		h.here.Go(h.services.GuardData)
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "migrate", h.migrateRunning) })
+		h.here.Go(h.guardManagers)
+		h.here.Go(h.guardData)
 		h.here.Go(h.here.Asides.Measure)
 		h.here.Go(h.local.Run)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "local", h.local.Check) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
-		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "arrivals", h.arrivals.Check()) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "arrivals", h.arrivalCheck()) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "accounts", h.attached.WatchAccounts) })
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
-		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keepers.AgeCheck()) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "keepers", h.keeperAgeCheck()) })
 	}
 	if h.servers != nil {
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "servers", h.servers.Check) })
@@ -127,21 +143,22 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 
 // newHost makes the parts of a Host and connects them. It starts nothing.
 func newHost(cfg Config, stored *records.Store, mount string) *Host {
-	h := &Host{cfg: cfg, execs: &execs.Set{}}
+	h := &Host{cfg: cfg, log: cfg.Log, boot: bootID(), execs: &execs.Set{}, services: map[string]*Service{}}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.projects = &projectController{host: h}
 	h.here = &resources.Host{
 		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober, Router: cfg.Router,
 		Asides: resources.NewAsides(stored.Dir()), Roots: resources.NewRootCache(stored.Dir(), cfg.Log),
 		Hidden: []string{cfg.StateDir, cfg.RunDir}, Peers: &resources.Peers{}, Wants: cfg.Wants, Vacant: cfg.Vacant,
 		CRIUConnections: cfg.CRIUConnections, CRIUTasks: cfg.CRIUTasks,
-		LeavesNetwork: func(name string) { h.outputs.End(name) },
-		Go:            func(work func(context.Context)) { h.registry.Go(func() { work(h.registry.Context()) }) },
+		LeavesNetwork: h.endHeldOutput,
+		Go:            func(work func(context.Context)) { h.inBackground(func() { work(h.ctx) }) },
 	}
 	if p := cfg.parent; p != nil {
 		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
 	}
-	h.registry = newRegistry(h.here)
 	if cfg.parent == nil {
-		h.attached = attached.New(h.here, h.registry.Boot)
+		h.attached = attached.New(h.here, h.boot)
 		h.attached.Unmanaged = h.Unmanaged
 	}
 	if cfg.Host != "" && cfg.parent == nil {
@@ -162,62 +179,57 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 			}
 		}
 	}
-	h.keepers = &Keepers{Here: h.here, Log: cfg.Log}
-	h.services = &managerController{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
-	}
-	h.arrivals = &Checker{Registry: h.registry, Records: stored, Attached: h.attached}
-	h.projects = &projectController{
-		Here: h.here, Registry: h.registry, Attached: h.attached, Supervise: func(e *Entry) { h.follower.Supervise(e) },
-	}
-	h.follower = &Follower{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services, Leased: cfg.Leased,
-		OnExit: cfg.OnExit, Projects: h.projects,
-	}
-	h.outputs = &Outputs{Here: h.here, Registry: h.registry}
-	h.repairer = &Repairer{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Outputs: h.outputs, Drift: cfg.Drift,
-	}
-	h.dumper = &Dumper{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Inspect: cfg.Inspect, Frozen: cfg.Frozen,
-		Features: cfg.features,
-	}
-	h.orders = &Executor{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Outputs: h.outputs, Dumper: h.dumper,
-	}
-	h.fencer = &Fencer{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Execs: h.execs,
-		Dumper: h.dumper,
-	}
-	h.mover = &Mover{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
-		Follower: h.follower, Outputs: h.outputs, Dumper: h.dumper, Fit: cfg.Fit, Listening: cfg.Listening,
-		Leased: cfg.Leased, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
-	}
-	h.capturer = &Capturer{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find, Doctor: cfg.Doctor,
-		Fit: cfg.Fit, Features: cfg.features, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
-	}
-	h.restorer = &Restorer{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached, Local: h.local, Servers: h.servers, Access: h.access,
-	}
-	h.reconciler = &Reconciler{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,
-		Orders: h.orders, MayHaveRun: cfg.MayHaveRun,
-	}
 	return h
 }
 
 // Close stops watching. Trees and keepers live on.
 func (h *Host) Close() {
 	h.here.Peers.Leave(h.here.Store)
-	h.registry.Close()
-	h.outputs.DropAll()
+	h.cancel()
+	h.tasks.Wait()
+	h.dropHeldOutputs()
 	h.servers.Close()
 	h.access.Close()
+}
+
+// inBackground runs a task that must return once h.ctx has ended.
+func (h *Host) inBackground(task func()) { h.tasks.Go(task) }
+
+// service returns the named service. If there is none, it creates one that has no record yet.
+func (h *Host) service(name string) *Service {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.services[name] == nil {
+		h.services[name] = newService(h, name)
+	}
+	return h.services[name]
+}
+
+// listed returns the named service, or errs.NotFound if this host does not list it.
+func (h *Host) listed(name string) (*Service, error) {
+	if !h.Has(name) {
+		return nil, errs.New(errs.NotFound, "service %s is not on this host", name).WithNext("list them with `drover list`")
+	}
+	return h.service(name), nil
+}
+
+// allServices returns the services that this worker has dealt with, in no order.
+func (h *Host) allServices() []*Service {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Values(h.services))
+}
+
+// Has reports whether the host lists a workload, in whatever state.
+func (h *Host) Has(name string) bool { return h.here.Store.Get(name).Listed() }
+
+// bootID returns the kernel's boot id.
+func bootID() string {
+	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if len(b) < 36 {
+		return ""
+	}
+	return string(b[:36])
 }
 
 // Access returns what keeps the workloads' ports as closed as on their former hosts.

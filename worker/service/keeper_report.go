@@ -32,14 +32,14 @@ func TooOld(ctx context.Context, here *resources.Host, all []records.Record) (na
 	return names, unknown
 }
 
-// AgeCheck returns the check for host.DriftBoard.Watch that reports the workloads of TooOld.
-func (ks *Keepers) AgeCheck() func(context.Context) []reason.Reason {
+// keeperAgeCheck returns the check for host.DriftBoard.Watch that reports the workloads of TooOld.
+func (h *Host) keeperAgeCheck() func(context.Context) []reason.Reason {
 	capable := map[string]bool{} // a keeper is never replaced by an older one, so these need not be asked again
 	return func(ctx context.Context) []reason.Reason {
-		open := slices.DeleteFunc(ks.Here.Store.All(), func(r records.Record) bool {
+		open := slices.DeleteFunc(h.here.Store.All(), func(r records.Record) bool {
 			return capable[r.Spec.Name] || !mayBeTooOld(r)
 		})
-		names, unknown := TooOld(ctx, ks.Here, open)
+		names, unknown := TooOld(ctx, h.here, open)
 		for _, r := range open {
 			if !slices.Contains(names, r.Spec.Name) && !slices.Contains(unknown, r.Spec.Name) {
 				capable[r.Spec.Name] = true

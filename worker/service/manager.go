@@ -3,16 +3,12 @@ package service
 import (
 	"cmp"
 	"context"
-	"log/slog"
-	"sync"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/worker/driver/supervisor"
-	"drover/worker/host"
 	"drover/worker/records"
-	"drover/worker/resources"
 )
 
 // The code in manager*.go controls whether systemd, docker or podman may start an adopted workload on this host. A disarmed
@@ -21,19 +17,6 @@ import (
 //
 // The package keeps the workload's record in step with what worker/driver/supervisor does to the manager. Start with
 // disarm.go; guard.go repairs what other programs undo.
-
-// managerController disarms, pins and rearms the services of a host's workloads.
-type managerController struct {
-	Here     *resources.Host
-	Log      *slog.Logger
-	Registry *Registry
-	Keepers  *Keepers
-
-	// Drift runs periodic checks, and reports what they cannot repair. It may be nil.
-	Drift *host.DriftBoard
-
-	notTakenOver sync.Map // a failedTakeOver, by workload
-}
 
 // askTimeout bounds a question to a service manager.
 const askTimeout = 5 * time.Second

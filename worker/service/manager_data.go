@@ -15,16 +15,16 @@ import (
 	"drover/worker/resources"
 )
 
-// GuardData reports volumes whose data is not in its place, or will not be after a boot. It also keeps the check that
+// guardData reports volumes whose data is not in its place, or will not be after a boot. It also keeps the check that
 // systemd makes before each start in step with the records. It moves outdated copies out of their paths. It runs
 // until ctx is done, apart from Guard, because a disk may hang.
-func (sc *managerController) GuardData(ctx context.Context) {
-	g := &guard{services: sc}
-	sc.Drift.Watch(ctx, "data", func(ctx context.Context) (problems []reason.Reason) {
+func (h *Host) guardData(ctx context.Context) {
+	g := &guard{host: h}
+	h.cfg.Drift.Watch(ctx, "data", func(ctx context.Context) (problems []reason.Reason) {
 		if err := g.moveOutdated(ctx); err != nil {
 			problems = append(problems, host.Unrepaired("what keeps outdated data from being used", err))
 		}
-		all := slices.DeleteFunc(sc.Here.Store.All(), func(r records.Record) bool { return !isSettled(r) })
+		all := slices.DeleteFunc(h.here.Store.All(), func(r records.Record) bool { return !isSettled(r) })
 		if len(all) == 0 {
 			return problems
 		}
@@ -43,13 +43,13 @@ func (sc *managerController) GuardData(ctx context.Context) {
 
 // moveOutdated moves the volumes of outlived copies out of their paths, and those that a move has failed to rename.
 func (g *guard) moveOutdated(ctx context.Context) (all error) {
-	outdated := resources.OutdatedOn(g.services.Here)
+	outdated := resources.OutdatedOn(g.host.here)
 	isDue := func(r records.Record) bool { return r.Outlived && (r.State == workload.Fenced || r.HasEnded()) }
-	for _, r := range g.services.Here.Store.All() {
+	for _, r := range g.host.here.Store.All() {
 		if !isDue(r) {
 			continue
 		}
-		g.tryLocking(ctx, r.Spec.Name, func(_ *Entry, r records.Record) {
+		g.tryLocking(ctx, r.Spec.Name, func(_ *Service, r records.Record) {
 			if isDue(r) {
 				all = errors.Join(all, outdated.Outlive(r))
 			}
@@ -87,7 +87,7 @@ func (g *guard) repairDataCheck(ctx context.Context, r records.Record) (err erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	g.tryLocking(ctx, r.Spec.Name, func(_ *Entry, r records.Record) {
+	g.tryLocking(ctx, r.Spec.Name, func(_ *Service, r records.Record) {
 		if isDue(r) {
 			err = r.Service.SetDataCheck(ctx, r.Spec.Name, resources.DataDirs(r))
 		}

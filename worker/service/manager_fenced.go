@@ -19,24 +19,24 @@ func isFencedButArmed(r records.Record) bool {
 	return r.State == workload.Fenced && r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
 }
 
-// DisarmFencedLocked disarms the service of e's fenced tree, also if the record cannot be saved. After a failure the
-// guard tries again. The caller holds e's lock.
-func (sc *managerController) DisarmFencedLocked(ctx context.Context, e *Entry) error {
-	r := e.Record()
+// disarmFencedLocked disarms the service of e's fenced tree, also if the record cannot be saved. After a failure the
+// guard tries again. The caller holds the lock.
+func (svc *Service) disarmFencedLocked(ctx context.Context) error {
+	r := svc.Record()
 	err := kinds.Driver(r.Spec).Guard.Relinquish(r)
 	if r.Service.Name == "" {
 		return err
 	}
 	if !r.Service.Disarmed || !r.Service.Returns { // it counts as armed until all has succeeded
 		r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, true, false
-		e.KeepLocked(r)
+		svc.KeepLocked(r)
 	}
-	sc.BlockStarts(r)
+	svc.blockStarts(r)
 	if err := errors.Join(err, r.Service.Disarm(ctx)); err != nil {
 		return err
 	}
 	r.Service.Returns = false
-	e.KeepLocked(r)
+	svc.KeepLocked(r)
 	return nil
 }
 
@@ -47,9 +47,9 @@ func (g *guard) disarmFenced(ctx context.Context, r records.Record) (err error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	g.tryLocking(ctx, r.Spec.Name, func(e *Entry, r records.Record) {
+	g.tryLocking(ctx, r.Spec.Name, func(svc *Service, r records.Record) {
 		if isFencedButArmed(r) {
-			err = g.services.DisarmFencedLocked(ctx, e)
+			err = svc.disarmFencedLocked(ctx)
 		}
 	})
 	return err

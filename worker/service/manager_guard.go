@@ -30,8 +30,8 @@ const (
 
 // guard checks the services of all records. One goroutine uses it.
 type guard struct {
-	services *managerController
-	of       map[string]*guarded // by workload
+	host *Host
+	of   map[string]*guarded // by workload
 }
 
 // guarded is what the guard remembers of one workload.
@@ -41,10 +41,10 @@ type guarded struct {
 	since   time.Time // of the problem
 }
 
-// Guard runs the guard until ctx is done.
-func (sc *managerController) Guard(ctx context.Context) {
-	g := &guard{services: sc, of: map[string]*guarded{}}
-	sc.Drift.Watch(ctx, "services", g.check)
+// guardManagers runs the guard until ctx is done.
+func (h *Host) guardManagers(ctx context.Context) {
+	g := &guard{host: h, of: map[string]*guarded{}}
+	h.cfg.Drift.Watch(ctx, "services", g.check)
 }
 
 // restraint is what must keep a record's service from starting.
@@ -73,14 +73,14 @@ func restraintOf(r records.Record, boot string) restraint {
 
 // check repairs what it can, and returns the problems that remain.
 func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
-	all := g.services.Here.Store.All()
+	all := g.host.here.Store.All()
 	for _, r := range all {
 		for _, note := range awayNotes(r) {
 			if err := manager.StillRetired(note); err != nil {
 				problems = append(problems, host.Unrepaired("what keeps service "+r.Spec.Name+" from starting", err))
 			}
 		}
-		if problem, has := g.services.takeOverProblem(r); has {
+		if problem, has := g.host.takeOverProblem(r); has {
 			problems = append(problems, problem)
 		}
 		if err := g.disarmFenced(ctx, r); err != nil {
@@ -89,7 +89,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		if err := g.pinName(ctx, r, all); err != nil {
 			problems = append(problems, host.Unrepaired("what keeps a new container of service "+r.Spec.Name+" from starting", manager.PlainErrno(err)))
 		}
-		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
+		if want := restraintOf(r, g.host.boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
 			delete(g.of, r.Spec.Name)
 			continue
 		}
@@ -131,10 +131,10 @@ func successor(r records.Record, all []records.Record) (records.Record, bool) {
 func (g *guard) passToSuccessor(ctx context.Context, r records.Record, all []records.Record) bool {
 	next, has := successor(r, all)
 	if has && next.Listed() && !next.Service.Disarmed {
-		g.tryLocking(ctx, r.Spec.Name, func(e *Entry, r records.Record) {
+		g.tryLocking(ctx, r.Spec.Name, func(svc *Service, r records.Record) {
 			if r.State == records.Gone {
 				r.Service = records.Service{}
-				e.KeepLocked(r)
+				svc.KeepLocked(r)
 			}
 		})
 	}
@@ -143,13 +143,13 @@ func (g *guard) passToSuccessor(ctx context.Context, r records.Record, all []rec
 
 // tryLocking calls f with a workload's present record under its lock. It does nothing if the lock is not free within
 // guardLockTimeout.
-func (g *guard) tryLocking(ctx context.Context, name string, f func(*Entry, records.Record)) {
+func (g *guard) tryLocking(ctx context.Context, name string, f func(*Service, records.Record)) {
 	ctx, cancel := context.WithTimeout(ctx, guardLockTimeout)
 	defer cancel()
-	e := g.services.Registry.Entry(name)
-	if unlock, err := e.Lock(ctx); err == nil {
+	svc := g.host.service(name)
+	if unlock, err := svc.Lock(ctx); err == nil {
 		defer unlock()
-		f(e, e.Record())
+		f(svc, svc.Record())
 	}
 }
 
@@ -157,12 +157,12 @@ func (g *guard) tryLocking(ctx context.Context, name string, f func(*Entry, reco
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.services.Registry.Boot), kinds.Driver(r.Spec).Guard.Guarded(r)
+	want, c := restraintOf(r, g.host.boot), kinds.Driver(r.Spec).Guard.Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.blocked && manager.LacksBlock(*c)) && !(want.Pinned && manager.LacksPin(*c))) {
 		w.problem = nil
 		return
 	}
-	g.tryLocking(ctx, r.Spec.Name, func(_ *Entry, r records.Record) {
+	g.tryLocking(ctx, r.Spec.Name, func(_ *Service, r records.Record) {
 		err := g.repairLocked(ctx, w, r)
 		if w.problem == nil {
 			w.since = time.Now()
@@ -173,8 +173,8 @@ func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 
 // repairLocked puts the restraint of r's service back.
 func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) (err error) {
-	want, changed, runs := restraintOf(r, g.services.Registry.Boot), false, false
-	if _, has := successor(r, g.services.Here.Store.All()); has {
+	want, changed, runs := restraintOf(r, g.host.boot), false, false
+	if _, has := successor(r, g.host.here.Store.All()); has {
 		return nil
 	}
 	if c := kinds.Driver(r.Spec).Guard.Guarded(r); c != nil {
@@ -183,13 +183,13 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 		changed, runs, err = w.unit.Repair(ctx, want.Restraint)
 	}
 	if changed && err == nil {
-		g.services.Log.Warn("what keeps a service from starting was removed or changed, and is repaired", "workload", r.Spec.Name, "service", r.Service.String())
+		g.host.log.Warn("what keeps a service from starting was removed or changed, and is repaired", "workload", r.Spec.Name, "service", r.Service.String())
 	}
 	if err != nil || !runs {
 		return err
 	}
 	if r.HasEnded() {
-		g.services.KeepDown(ctx, r)
+		g.host.service(r.Spec.Name).keepDown(ctx, r)
 	}
 	return startedMeanwhile(r)
 }

@@ -16,7 +16,7 @@ func (g *guard) pinName(ctx context.Context, r records.Record, all []records.Rec
 	if c, has := namedContainer(r); !has || manager.NameIs(c, g.ownsName(r, c, all)) {
 		return nil
 	}
-	g.tryLocking(ctx, r.Spec.Name, func(_ *Entry, r records.Record) {
+	g.tryLocking(ctx, r.Spec.Name, func(_ *Service, r records.Record) {
 		if c, has := namedContainer(r); has {
 			err = manager.PinName(c, g.ownsName(r, c, all))
 		}
@@ -26,7 +26,7 @@ func (g *guard) pinName(ctx context.Context, r records.Record, all []records.Rec
 
 // ownsName reports whether r is pinned and may run here, and no other workload has a container of c's name.
 func (g *guard) ownsName(r records.Record, c manager.Container, all []records.Record) bool {
-	return restraintOf(r, g.services.Registry.Boot).Pinned && r.Stopping == "" && !slices.ContainsFunc(all, func(o records.Record) bool {
+	return restraintOf(r, g.host.boot).Pinned && r.Stopping == "" && !slices.ContainsFunc(all, func(o records.Record) bool {
 		other, has := namedContainer(o)
 		return has && o.Spec.Name != r.Spec.Name && o.State != records.Gone && other.Manager == c.Manager && other.Name == c.Name
 	})

@@ -17,24 +17,24 @@ import (
 	"drover/worker/resources"
 )
 
-// RearmLeftBehind lets a unit start again that has stayed disarmed since its workload left this host. The data here may
+// rearmLeftBehind lets a unit start again that has stayed disarmed since its workload left this host. The data here may
 // be old, so without req.Confirm it only reports when that was last changed. With it, the data returns to its paths.
-func (sc *managerController) RearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+func (h *Host) rearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	if req.Unit == "" || len(req.Unit) > 255 || strings.ContainsAny(req.Unit, "/\x00") {
 		return out, errs.New(errs.Invalid, "%.80q names no unit", req.Unit)
 	}
 	s := records.Service{Service: supervisor.Systemd(req.Unit)}
 	out.Unit = s.Name
-	var left []*Entry
+	var left []*Service
 	guarded := false // a record says that the unit is disarmed, even if its drop-in is missing now
-	for _, r := range sc.Here.Store.All() {
+	for _, r := range h.here.Store.All() {
 		switch {
 		case r.Service.Name != s.Name && r.Service.Unit != s.Name:
 		case r.State != records.Gone:
 			return out, errs.New(errs.Conflict, "%s belongs to service %s on this host", s.Name, r.Spec.Name).
 				WithNext("drover show %s", r.Spec.Name)
 		default:
-			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, sc.Registry.Entry(r.Spec.Name))
+			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, h.service(r.Spec.Name))
 			guarded = guarded || r.Service.Disarmed && !r.Service.Returns
 		}
 	}
@@ -50,24 +50,24 @@ func (sc *managerController) RearmLeftBehind(ctx context.Context, req workerapi.
 		return out, err
 	}
 	dirs = slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...))))
-	if out.Data, err = sc.LastChanges(ctx, dirs); err != nil || !req.Confirm {
+	if out.Data, err = h.Data(ctx, dirs); err != nil || !req.Confirm {
 		return out, err
 	}
-	for _, e := range left {
-		unlock, err := e.Lock(ctx)
+	for _, svc := range left {
+		unlock, err := svc.Lock(ctx)
 		if err != nil {
 			return out, err
 		}
 		defer unlock()
-		r := e.Record()
+		r := svc.Record()
 		if r.State != records.Gone {
-			return out, errs.New(errs.Conflict, "service %s is just coming back to this host", e.Name)
+			return out, errs.New(errs.Conflict, "service %s is just coming back to this host", svc.Name)
 		}
-		if err := resources.OutdatedOn(sc.Here).PutBack(e.Name, slices.Concat(r.OldData, dirs)); err != nil {
+		if err := resources.OutdatedOn(h.here).PutBack(svc.Name, slices.Concat(r.OldData, dirs)); err != nil {
 			return out, err
 		}
 		r.Service = records.Service{}
-		if err := sc.Here.Store.Put(r); err != nil {
+		if err := h.here.Store.Put(r); err != nil {
 			return out, err
 		}
 	}
@@ -77,12 +77,12 @@ func (sc *managerController) RearmLeftBehind(ctx context.Context, req workerapi.
 	return out, err
 }
 
-// LastChanges returns when a file was last written in each of the directories. For one that no workload of this host
+// Data returns when a file was last written in each of the directories. For one that no workload of this host
 // uses, its outdated copy counts.
-func (sc *managerController) LastChanges(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
 	for _, dir := range dirs {
 		at := dir
-		if old, has := resources.OutdatedOn(sc.Here).Latest(dir); has && (!files.Exists(dir) || sc.Here.UserOf("", dir) == "") {
+		if old, has := resources.OutdatedOn(h.here).Latest(dir); has && (!files.Exists(dir) || h.here.UserOf("", dir) == "") {
 			at = old.Path
 		}
 		all = append(all, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, at)})
@@ -108,4 +108,17 @@ func lastChange(ctx context.Context, dir string) (newest time.Time) {
 		return nil
 	})
 	return newest
+}
+
+// Rearm lets this host start a job or a service again that a workload has left behind.
+func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
+	out, err := h.attached.RearmJob(ctx, supervisor.Systemd(req.Unit).Name, req.Confirm)
+	if out.Workload != "" {
+		return out, err
+	}
+	out, err = h.rearmLeftBehind(ctx, req)
+	if out.Rearmed && out.Workload != "" && req.Confirm {
+		h.attached.Rearmed(ctx, out.Workload)
+	}
+	return out, err
 }

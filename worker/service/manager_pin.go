@@ -1,24 +1,25 @@
 package service
 
 import (
+	"cmp"
 	"context"
 
 	"drover/internal/model/workload"
 )
 
-// Pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
+// pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
 // workload may have been recovered on another host, without this host knowing.
-func (sc *managerController) Pin(ctx context.Context, name string) error {
-	e, unknown := sc.Registry.Listed(name)
-	if unknown != nil || e.Record().Service.Name == "" {
+func (h *Host) pin(ctx context.Context, name string) error {
+	svc, unknown := h.listed(name)
+	if unknown != nil || svc.Record().Service.Name == "" {
 		return nil // nothing of it starts here
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if r.Service.Name == "" || !r.Alive() {
 		return nil
 	}
@@ -29,21 +30,21 @@ func (sc *managerController) Pin(ctx context.Context, name string) error {
 		return err
 	}
 	r.Service.Pinned = true
-	return sc.Here.Store.Put(r)
+	return h.here.Store.Put(r)
 }
 
-// Unpin lets boots start a local workload's service again, once it no longer gets restore points.
-func (sc *managerController) Unpin(ctx context.Context, name string) error {
-	e, err := sc.Registry.Listed(name)
-	if err != nil || !e.Record().Service.Pinned {
+// unpin lets boots start a local workload's service again, once it no longer gets restore points.
+func (h *Host) unpin(ctx context.Context, name string) error {
+	svc, err := h.listed(name)
+	if err != nil || !svc.Record().Service.Pinned {
 		return nil // a workload that is not here has nothing pinned
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if !r.Service.Pinned || r.State == workload.Lost {
 		return nil
 	}
@@ -51,5 +52,16 @@ func (sc *managerController) Unpin(ctx context.Context, name string) error {
 		return err
 	}
 	r.Service.Pinned = false
-	return sc.Here.Store.Put(r)
+	return h.here.Store.Put(r)
+}
+
+// Pin keeps a boot from starting a protected workload or its jobs.
+func (h *Host) Pin(ctx context.Context, name string) error {
+	return cmp.Or(h.attached.Protect(ctx, name), h.pin(ctx, name)) // a refused job leaves no service unpinned
+}
+
+// Unprotected undoes Pin.
+func (h *Host) Unprotected(ctx context.Context, name string) error {
+	h.attached.Unprotect(ctx, name)
+	return h.unpin(ctx, name)
 }

@@ -15,19 +15,19 @@ import (
 	"drover/worker/resources"
 )
 
-// RearmLocked gives a service that is marked records.Service.Returns back to its manager, together with its tree if it
+// rearmLocked gives a service that is marked records.Service.Returns back to its manager, together with its tree if it
 // has one. If the manager would have restarted the service while it was disarmed, a start becomes due.
-func (sc *managerController) RearmLocked(ctx context.Context, e *Entry) error {
-	r := e.Record()
+func (svc *Service) rearmLocked(ctx context.Context) error {
+	r := svc.Record()
 	s := r.Service
 	if !s.Returns || r.State == workload.Fenced { // the guard disarms that one again
 		return nil
 	}
-	if r.Listed() && r.RestartState(sc.Registry.Boot).PinExpired() { // it may be recovered elsewhere, and may have no pin yet
+	if r.Listed() && r.RestartState(svc.host.boot).PinExpired() { // it may be recovered elsewhere, and may have no pin yet
 		r.Service.Returns = false
-		return sc.Here.Store.Put(r)
+		return svc.host.here.Store.Put(r)
 	}
-	if err := sc.FinishStopLocked(ctx, r); err != nil {
+	if err := svc.finishStopLocked(ctx, r); err != nil {
 		return err
 	}
 	if s.Boots && s.Disarmed && r.Listed() && (!r.Place.Foreign || s.Enables) { // it has come from another host
@@ -36,16 +36,16 @@ func (sc *managerController) RearmLocked(ctx context.Context, e *Entry) error {
 		}
 	}
 	if r.Alive() {
-		if sc.Here.Keeper(e.Name).Dumped() { // it may be paused, and a watchdog would kill it
-			return errs.New(errs.Conflict, "something is left of the last checkpoint of service %s", e.Name)
+		if svc.host.here.Keeper(svc.Name).Dumped() { // it may be paused, and a watchdog would kill it
+			return errs.New(errs.Conflict, "something is left of the last checkpoint of service %s", svc.Name)
 		}
-		owns, err := sc.handToManager(ctx, e, &r)
+		owns, err := svc.handToManager(ctx, &r)
 		if err != nil {
 			return err
 		}
 		if !owns {
 			r.Service.Returns = false
-			return sc.Here.Store.Put(r)
+			return svc.host.here.Store.Put(r)
 		}
 	}
 	if s.Pinned = s.Pinned && r.Listed(); s.Pinned { // one that has just come has no pin yet
@@ -53,11 +53,11 @@ func (sc *managerController) RearmLocked(ctx context.Context, e *Entry) error {
 			return err
 		}
 	}
-	if err := sc.Here.InstallUnit(ctx, r); err != nil {
+	if err := svc.host.here.InstallUnit(ctx, r); err != nil {
 		return err
 	}
 	if s.Disarmed { // Rearm then has systemd read it; else GuardData does both
-		if err := s.WriteDataCheck(e.Name, resources.DataDirs(r)); err != nil {
+		if err := s.WriteDataCheck(svc.Name, resources.DataDirs(r)); err != nil {
 			return err
 		}
 	}
@@ -73,23 +73,23 @@ func (sc *managerController) RearmLocked(ctx context.Context, e *Entry) error {
 			return err
 		}
 	}
-	r.Apply(sc.Registry.Boot, restart.Rearmed{
-		Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted, Unrecorded: sc.unrecordedExit(ctx, e, r),
+	r.Apply(svc.host.boot, restart.Rearmed{
+		Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted, Unrecorded: svc.unrecordedExit(ctx, r),
 	})
 	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
 		r.Service = records.Service{}
 	}
-	return sc.Here.Store.Put(r)
+	return svc.host.here.Store.Put(r)
 }
 
 // unrecordedExit returns the exit of r's tree if that has ended while e was locked, and no answer otherwise.
-func (sc *managerController) unrecordedExit(ctx context.Context, e *Entry, r records.Record) (exit restart.Answer[restart.Exit]) {
+func (svc *Service) unrecordedExit(ctx context.Context, r records.Record) (exit restart.Answer[restart.Exit]) {
 	if !r.Alive() || !resources.GonePid(r.Pid) && resources.SameProcess(r.Pid, r.Birth) {
 		return exit
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	s, err := sc.Keepers.AwaitEnd(ctx, e, r.Pid, r.Birth)
+	s, err := svc.awaitEnd(ctx, r.Pid, r.Birth)
 	if err != nil { // only its first thread has ended
 		return exit
 	}
@@ -98,28 +98,28 @@ func (sc *managerController) unrecordedExit(ctx context.Context, e *Entry, r rec
 
 // handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
 // manager owns the tree.
-func (sc *managerController) handToManager(ctx context.Context, e *Entry, r *records.Record) (bool, error) {
+func (svc *Service) handToManager(ctx context.Context, r *records.Record) (bool, error) {
 	owns, err := r.Service.Owns(ctx, r.Pid)
 	if err != nil {
 		return false, err
 	}
 	offer, err := r.Service.Offer(ctx)
-	if err != nil || offer.Cgroup == "" || filepath.Join(sc.Here.Mount, offer.Cgroup) != r.Place.Cgroup {
+	if err != nil || offer.Cgroup == "" || filepath.Join(svc.host.here.Mount, offer.Cgroup) != r.Place.Cgroup {
 		return owns, err
 	}
 	if !owns && r.State != workload.Running { // a watchdog would kill it
 		return false, nil
 	}
 	if !owns {
-		if err := sc.Keepers.ReparentToInit(ctx, e, *r); err != nil {
+		if err := svc.reparentToInit(ctx, *r); err != nil {
 			return false, err
 		}
 		if err := r.Service.TakeOver(ctx, r.Pid); err != nil {
-			sc.notTakenOver.Store(e.Name, failedTakeOver{r.Pid, err})
+			svc.host.notTakenOver.Store(svc.Name, failedTakeOver{r.Pid, err})
 			return false, err
 		}
-		sc.notTakenOver.Delete(e.Name)
-		sc.Log.Info("a service was taken over by its manager", "workload", e.Name, "service", r.Service.Name, "pid", r.Pid)
+		svc.host.notTakenOver.Delete(svc.Name)
+		svc.host.log.Info("a service was taken over by its manager", "workload", svc.Name, "service", r.Service.Name, "pid", r.Pid)
 	}
 	r.Place.Foreign = true // the cgroup is the manager's to remove from now on
 	return true, nil
@@ -132,8 +132,8 @@ type failedTakeOver struct {
 }
 
 // takeOverProblem returns the problem that r's tree runs unsupervised. The follower keeps trying meanwhile.
-func (sc *managerController) takeOverProblem(r records.Record) (reason.Reason, bool) {
-	value, _ := sc.notTakenOver.Load(r.Spec.Name)
+func (h *Host) takeOverProblem(r records.Record) (reason.Reason, bool) {
+	value, _ := h.notTakenOver.Load(r.Spec.Name)
 	failed, has := value.(failedTakeOver)
 	if !has || failed.pid != r.Pid || !r.Alive() || !r.Service.Returns {
 		return reason.Reason{}, false

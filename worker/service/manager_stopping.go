@@ -22,10 +22,10 @@ var (
 	errProcessesLeft = errors.New("they are left running")
 )
 
-// FinishStopLocked takes a stop that drover has ordered one step further. It returns nil once that is over, and otherwise
+// finishStopLocked takes a stop that drover has ordered one step further. It returns nil once that is over, and otherwise
 // mostly errStopping or errProcessesLeft. The caller holds the workload's lock.
-func (sc *managerController) FinishStopLocked(ctx context.Context, r records.Record) error {
-	if !r.Listed() || !r.Service.Disarmed || r.Boot != sc.Registry.Boot {
+func (svc *Service) finishStopLocked(ctx context.Context, r records.Record) error {
+	if !r.Listed() || !r.Service.Disarmed || r.Boot != svc.host.boot {
 		return nil
 	}
 	if !r.Service.IsUnit() && r.HasEnded() && r.StartDue { // docker ignores the start of a container that it thinks is running
@@ -62,17 +62,17 @@ func (sc *managerController) FinishStopLocked(ctx context.Context, r records.Rec
 // Units that are restarted together keep to their After=: each stops before, and starts after, those that it names.
 // systemd cannot see to that, because it gets the stop and the start as separate orders.
 
-// StopsLater reports whether a unit that starts after r's has yet to end for a restart.
-func (sc *managerController) StopsLater(ctx context.Context, r records.Record) bool {
-	return r.Again && slices.ContainsFunc(sc.Here.Store.Others(r.Spec.Name), func(other records.Record) bool {
+// stopsLater reports whether a unit that starts after r's has yet to end for a restart.
+func (svc *Service) stopsLater(ctx context.Context, r records.Record) bool {
+	return r.Again && slices.ContainsFunc(svc.host.here.Store.Others(r.Spec.Name), func(other records.Record) bool {
 		return other.Alive() && other.Again && startsAfter(ctx, other, r)
 	})
 }
 
-// StartsLater reports whether r's unit is being restarted, and one that starts before it has yet to be started again.
-func (sc *managerController) StartsLater(ctx context.Context, r records.Record) bool {
+// startsLater reports whether r's unit is being restarted, and one that starts before it has yet to be started again.
+func (svc *Service) startsLater(ctx context.Context, r records.Record) bool {
 	restarts := func(r records.Record) bool { return r.HasEnded() && r.StartDue && r.End.Cause == workload.Restarted }
-	return restarts(r) && slices.ContainsFunc(sc.Here.Store.Others(r.Spec.Name), func(other records.Record) bool {
+	return restarts(r) && slices.ContainsFunc(svc.host.here.Store.Others(r.Spec.Name), func(other records.Record) bool {
 		return (other.Alive() && other.Again || restarts(other)) && startsAfter(ctx, r, other)
 	})
 }

@@ -32,38 +32,38 @@ const (
 )
 
 // MayMoveCold fails if a workload's tree could not be stopped and started again on this host. It changes nothing.
-func (mv *Mover) MayMoveCold(ctx context.Context, w workload.Status) error {
+func (h *Host) MayMoveCold(ctx context.Context, w workload.Status) error {
 	if err := w.Spec.MayStartAnew(); err != nil {
 		return err
 	}
-	r := mv.Here.Store.Get(w.Name)
+	r := h.here.Store.Get(w.Name)
 	if !r.Alive() || r.Pid != w.Pid { // it is not adopted yet
 		return nil
 	}
 	if r.State == workload.Stopped {
 		return errs.New(errs.Refused, "service %s is stopped by a signal, and cannot shut down", w.Name).WithNext("drover continue %s", w.Name)
 	}
-	next := r.Next(mv.Registry.Boot)
+	next := r.Next(h.boot)
 	switch {
 	case r.Service.Name != "":
 		return r.Service.MayStopAndStart(ctx)
 	case !r.Spec.Traits().Sandboxed:
 		return errs.New(errs.Refused, "no manager on this host knows how to start service %s", w.Name).WithNext("move it live")
 	}
-	return errs.Wrap(kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
+	return errs.Wrap(kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
 }
 
 // AcquireCold implements tree.Host.
-func (mv *Mover) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
-	return mv.acquire(ctx, name, epoch, id, &records.Cold{})
+func (h *Host) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.acquireFor(ctx, name, epoch, id, &records.Cold{})
 }
 
 // mayAcquire checks that this host can do its part in a move of r's tree. cold is nil for a live one.
-func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
+func (svc *Service) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
 	if cold == nil {
-		return cmp.Or(mv.Fit(), mv.Here.Keeper(r.Spec.Name).MayDump(ctx, r.Watched()))
+		return cmp.Or(svc.host.cfg.Fit(), svc.host.here.Keeper(r.Spec.Name).MayDump(ctx, r.Watched()))
 	}
-	err := mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
+	err := svc.host.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
 	if errors.As(err, new(*supervisor.DependentsError)) { // they may be members of its set; Stop checks that they have stopped
 		return nil
 	}
@@ -77,7 +77,7 @@ func (src *sourceTree) files() files.List {
 		r.Pid = 0 // leaves out the process's private directories, which end with it
 		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
 	}
-	return src.driver.Inspector.Files(src.mover.Here, r)
+	return src.driver.Inspector.Files(src.svc.host.here, r)
 }
 
 // withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
@@ -97,14 +97,14 @@ func (src *sourceTree) withStaying(dirs []string) ([]string, error) {
 
 // change applies f to the record of the acquired tree, saves that and returns it.
 func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
-	err = src.e.WithLock(ctx, func() error {
-		if r = src.e.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
-			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+	err = src.svc.WithLock(ctx, func() error {
+		if r = src.svc.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 		}
 		if err := f(&r); err != nil {
 			return err
 		}
-		return src.mover.Here.Store.Put(r)
+		return src.svc.host.here.Store.Put(r)
 	})
 	return r, err
 }
@@ -112,7 +112,7 @@ func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error
 // Stop implements tree.SourceProgram.
 func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 	// other units may have come to depend on it while its files were copied
-	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() {
+	if s := src.rec.Service; s.Name != "" && src.svc.Record().Cold.NotBegun() {
 		if err := s.StopsAlone(ctx); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 		switch {
 		case !r.Cold.Stops.IsZero():
 		case !rootLives(*r): // its restart policy decides, not this move
-			return errs.New(errs.Conflict, "it has ended meanwhile").WithNext("drover show %s", src.e.Name)
+			return errs.New(errs.Conflict, "it has ended meanwhile").WithNext("drover show %s", src.svc.Name)
 		default:
 			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
 		}
@@ -146,7 +146,7 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 
 // Resume implements tree.SourceProgram.
 func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
-	r := src.e.Record()
+	r := src.svc.Record()
 	if r.Migration != src.id || r.Role != migration.Source || r.Cold.NotBegun() {
 		return src.Return(ctx, epoch)
 	}
@@ -154,21 +154,21 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	unclean, err := src.shutDown(ctx, r)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return errs.Wrap(err, "service %s is still shutting down", src.e.Name)
+		return errs.Wrap(err, "service %s is still shutting down", src.svc.Name)
 	case err != nil && rootLives(r):
 		// Return saves it
-		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })
+		src.svc.host.here.Store.Change(src.svc.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })
 		return src.Return(ctx, epoch)
 	}
 	if err := src.settle(ctx, func(r *records.Record) error { return src.startAgain(ctx, r, epoch, unclean) }, "start again"); err != nil {
 		return err
 	}
 	began := time.Now()
-	src.mover.Follower.Supervise(src.e)
-	if r.Service.Name != "" || !src.mover.Leased(src.e.Name) { // else it starts once the coordinators know of its end
+	src.svc.supervise()
+	if r.Service.Name != "" || !src.svc.host.cfg.Leased(src.svc.Name) { // else it starts once the coordinators know of its end
 		soon, cancel := context.WithTimeout(ctx, resumeWithin)
 		defer cancel()
-		src.mover.Follower.AwaitStart(soon, src.e, nil, began)
+		src.svc.awaitStart(soon, nil, began)
 	}
 	return nil
 }
@@ -183,6 +183,6 @@ func (src *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch 
 	r.Epoch = epoch
 	r.DropAdded()
 	r.Exited = time.Now().UTC()
-	r.Apply(src.mover.Registry.Boot, restart.ColdRolledBack{Now: r.Exited, StopFailure: unclean, Abandoned: abandoned})
-	return src.mover.Follower.FreeResources(ctx, *r)
+	r.Apply(src.svc.host.boot, restart.ColdRolledBack{Now: r.Exited, StopFailure: unclean, Abandoned: abandoned})
+	return src.svc.freeResources(ctx, *r)
 }

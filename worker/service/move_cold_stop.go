@@ -32,7 +32,7 @@ func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean 
 	} else if exit := src.exit(ctx, r); !exit.Ordinary(unix.SIGTERM) {
 		unclean, err = exit.String(), ctx.Err()
 	}
-	if c := src.e.Record().Cold; c != nil && c.Deaf {
+	if c := src.svc.Record().Cold; c != nil && c.Deaf {
 		unclean = ""
 	}
 	if err != nil || !src.group().Populated() {
@@ -43,7 +43,7 @@ func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean 
 			return cmp.Or(unclean, "processes of it still run"), err // they may be what cannot save
 		}
 	}
-	src.mover.Log.Warn("processes are left after a workload's stop, and are killed", "workload", src.e.Name)
+	src.svc.host.log.Warn("processes are left after a workload's stop, and are killed", "workload", src.svc.Name)
 	return unclean, src.group().Kill(ctx)
 }
 
@@ -61,7 +61,7 @@ func (src *sourceTree) finishStop(ctx context.Context, r records.Record) (unclea
 
 // exit returns how the root of r's tree has ended, as far as its keeper knows.
 func (src *sourceTree) exit(ctx context.Context, r records.Record) supervisor.Exit {
-	s, _ := src.mover.Keepers.AwaitEnd(ctx, src.e, r.Pid, r.Birth) // after an error it is unknown
+	s, _ := src.svc.awaitEnd(ctx, r.Pid, r.Birth) // after an error it is unknown
 	return supervisor.Exit{Known: s.Known, Code: s.Code, Signal: s.Signal}
 }
 
@@ -88,13 +88,13 @@ func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err e
 // tellToStop gives the program the order to stop, and notes that.
 func (src *sourceTree) tellToStop(ctx context.Context, stop stopAttempt) error {
 	if _, err := src.client.State(ctx); err != nil { // somebody must see the exit status
-		if err := src.mover.Keepers.Replace(ctx, src.e, stop.Tree.Pid, stop.Tree.Birth); err != nil {
+		if err := src.svc.replaceKeeper(ctx, stop.Tree.Pid, stop.Tree.Birth); err != nil {
 			return err
 		}
 	}
 	deaf, err := stop.Tell(ctx)
 	if err == nil {
-		src.mover.Here.Store.Change(src.e.Name, func(is *records.Record) { // in memory: the next worker may as well repeat it
+		src.svc.host.here.Store.Change(src.svc.Name, func(is *records.Record) { // in memory: the next worker may as well repeat it
 			if is.Migration == src.id && is.Cold != nil {
 				is.ChangeCold(func(c *records.Cold) { c.Told, c.Deaf = true, deaf })
 			}

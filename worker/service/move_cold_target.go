@@ -49,7 +49,7 @@ func noStart(why error) error {
 
 // own returns the reservation's record. It fails if the reservation was discarded, even in part.
 func (s *reservation) own() (records.Record, error) {
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target || r.Cold == nil || r.Cold.Discarded {
 		return r, noStart(errs.New(errs.Conflict, "an earlier attempt has been given up"))
 	}
@@ -68,22 +68,22 @@ func (s *reservation) Settle(ctx context.Context) error {
 
 // Start implements tree.TargetProgram.
 func (s *reservation) Start(ctx context.Context, fenced bool) error {
-	return s.e.WithLock(ctx, func() error {
+	return s.svc.WithLock(ctx, func() error {
 		r, err := s.own()
 		if err != nil || !r.Cold.Starts.IsZero() { // it was started before, and Probe finds the outcome
 			return err
 		}
 		r.ChangeCold(func(c *records.Cold) { c.Starts, c.Fenced = time.Now().UTC(), fenced })
-		if err := s.mover.Here.Store.Put(r); err != nil {
+		if err := s.svc.host.here.Store.Put(r); err != nil {
 			return noStart(err)
 		}
-		if err := s.mover.Here.Barriers.Raise(barrierOf(s.mover.Here, r)); err != nil {
+		if err := s.svc.host.here.Barriers.Raise(barrierOf(s.svc.host.here, r)); err != nil {
 			return noStart(err)
 		}
 		started := r
-		err = kinds.Driver(r.Spec).Target.Launch(ctx, s.mover.Here, &started)
+		err = kinds.Driver(r.Spec).Target.Launch(ctx, s.svc.host.here, &started)
 		r.Place = started.Place
-		if s.e.KeepLocked(r); err != nil {
+		if s.svc.KeepLocked(r); err != nil {
 			return noStart(err)
 		}
 		return nil
@@ -93,7 +93,7 @@ func (s *reservation) Start(ctx context.Context, fenced bool) error {
 // Probe implements tree.TargetProgram.
 func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
 	err := s.probe(ctx, limit)
-	if !errors.Is(err, rules.ErrNoStart) || !s.mover.Here.Barriers.HasFallen(s.e.Name) {
+	if !errors.Is(err, rules.ErrNoStart) || !s.svc.host.here.Barriers.HasFallen(s.svc.Name) {
 		return err
 	}
 	// ErrNoStart would promise that no client has been served, which is unknown without the firewall barrier.
@@ -120,8 +120,8 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 		}
 		lacks := "its manager has not completed its start"
 		if up {
-			if lacks = ports.Lacks(s.mover.Listening(pid), time.Now()); lacks == "" {
-				lacks = s.mover.Follower.Projects.Lacks(ctx, r)
+			if lacks = ports.Lacks(s.svc.host.cfg.Listening(pid), time.Now()); lacks == "" {
+				lacks = s.svc.host.projects.Lacks(ctx, r)
 			}
 			if lacks == "" {
 				return nil
@@ -131,7 +131,7 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 			return noStart(errs.New(errs.Timeout, "%s after %s", lacks, limit).WithNext("if it needs longer, raise --freeze-deadline"))
 		}
 		if !wait.Sleep(ctx, pause) {
-			return errs.New(errs.Conflict, "service %s is still starting: %s", s.e.Name, lacks)
+			return errs.New(errs.Conflict, "service %s is still starting: %s", s.svc.Name, lacks)
 		}
 	}
 }
@@ -173,12 +173,12 @@ func (s *reservation) logStderrEnd(ctx context.Context) string {
 	const most = 300
 	var text strings.Builder
 	// it may have none
-	_ = output.Copy(ctx, s.e.Name, s.mover.Here.Store.Output(s.e.Name), workerapi.LogOptions{Stream: "stderr", Tail: 2}, nil, &text)
+	_ = output.Copy(ctx, s.svc.Name, s.svc.host.here.Store.Output(s.svc.Name), workerapi.LogOptions{Stream: "stderr", Tail: 2}, nil, &text)
 	said := strings.Join(strings.Fields(text.String()), " ")
 	if said == "" {
 		return ""
 	}
-	s.mover.Log.Warn("a workload has not started after a cold move", "workload", s.e.Name, "stderr", said[max(0, len(said)-most):])
+	s.svc.host.log.Warn("a workload has not started after a cold move", "workload", s.svc.Name, "stderr", said[max(0, len(said)-most):])
 	return "; the end of its standard error is in the log of the target's worker"
 }
 
@@ -192,12 +192,12 @@ func (s *reservation) acceptStartedLocked(ctx context.Context, r records.Record,
 	if err := s.attach(ctx, &r); err != nil {
 		return noStart(err)
 	}
-	if err := s.mover.Here.Store.Put(r); err != nil {
+	if err := s.svc.host.here.Store.Put(r); err != nil {
 		return noStart(err)
 	}
-	s.mover.Follower.Follow(s.e)
-	if err := s.mover.Here.RemoveImages(s.e.Name); err != nil {
-		s.mover.Log.Error("cannot remove a moved workload's images", "workload", s.e.Name, "error", err)
+	s.svc.follow()
+	if err := s.svc.host.here.RemoveImages(s.svc.Name); err != nil {
+		s.svc.host.log.Error("cannot remove a moved workload's images", "workload", s.svc.Name, "error", err)
 	}
 	return nil
 }
@@ -206,10 +206,10 @@ func (s *reservation) acceptStartedLocked(ctx context.Context, r records.Record,
 func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	if service := r.Service; service.Name != "" {
 		defer func() { r.Service = service }()
-		if err := s.mover.Here.EndKeeper(ctx, s.e.Name); err != nil { // it may watch a tree already, for a worker that has died
+		if err := s.svc.host.here.EndKeeper(ctx, s.svc.Name); err != nil { // it may watch a tree already, for a worker that has died
 			return err
 		}
-		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, s.mover.Here, r, new(resources.Undo)) // Discard undoes it
+		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, s.svc.host.here, r, new(resources.Undo)) // Discard undoes it
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
@@ -219,7 +219,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 		return err
 	}
 	r.Runs(st.Pid, st.Birth, false)
-	return s.mover.Here.Address(r.Spec).Publish(ctx)
+	return s.svc.host.here.Address(r.Spec).Publish(ctx)
 }
 
 // Serve implements tree.TargetProgram.
@@ -227,50 +227,50 @@ func (s *reservation) Serve(ctx context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil
 	}
-	if err := s.mover.Here.Barriers.Lift(barrierOf(s.mover.Here, s.rec)); err != nil {
+	if err := s.svc.host.here.Barriers.Lift(barrierOf(s.svc.host.here, s.rec)); err != nil {
 		return err
 	}
-	if r := s.e.Record(); r.Cold.KeepsFence() && r.Alive() {
-		return s.mover.Here.Address(r.Spec).Publish(ctx)
+	if r := s.svc.Record(); r.Cold.KeepsFence() && r.Alive() {
+		return s.svc.host.here.Address(r.Spec).Publish(ctx)
 	}
 	return nil
 }
 
 // Bar implements tree.TargetProcess.
 func (s *reservation) Bar(ctx context.Context, ports []workerapi.Listener) error {
-	return s.e.WithLock(ctx, func() error {
-		r := s.e.Record()
+	return s.svc.WithLock(ctx, func() error {
+		r := s.svc.Record()
 		if r.Migration != s.id || r.State != records.Reserved {
-			return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.e.Name)
+			return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.svc.Name)
 		}
 		r.Barred = ports
-		if err := s.mover.Here.Store.Put(r); err != nil {
+		if err := s.svc.host.here.Store.Put(r); err != nil {
 			return err
 		}
-		return s.mover.Here.Barriers.Raise(barrierOf(s.mover.Here, r))
+		return s.svc.host.here.Barriers.Raise(barrierOf(s.svc.host.here, r))
 	})
 }
 
 // Unbar implements tree.TargetProcess. Accept clears Record.Barred.
-func (s *reservation) Unbar() error { return s.mover.unbar(s.e.Record()) }
+func (s *reservation) Unbar() error { return s.svc.unbar(s.svc.Record()) }
 
-func (mv *Mover) unbar(r records.Record) error {
+func (svc *Service) unbar(r records.Record) error {
 	if len(r.Barred) == 0 {
 		return nil
 	}
-	return mv.Here.Barriers.Lift(barrierOf(mv.Here, r))
+	return svc.host.here.Barriers.Lift(barrierOf(svc.host.here, r))
 }
 
 // endStartLocked undoes Start or Bar. The caller holds the workload's lock.
-func (mv *Mover) endStartLocked(ctx context.Context, r records.Record) error {
+func (svc *Service) endStartLocked(ctx context.Context, r records.Record) error {
 	if len(r.Barred) > 0 { // the tree may run behind its barrier
-		if err := keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), mv.Here.Images(r.Spec.Name)); err != nil {
+		if err := keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), svc.host.here.Images(r.Spec.Name)); err != nil {
 			return err
 		}
-		if err := barrierOf(mv.Here, r).DestroyOrphans(); err != nil {
-			mv.Log.Warn("another move to this host may fail for some minutes", "workload", r.Spec.Name, "error", err)
+		if err := barrierOf(svc.host.here, r).DestroyOrphans(); err != nil {
+			svc.host.log.Warn("another move to this host may fail for some minutes", "workload", r.Spec.Name, "error", err)
 		}
-		return mv.unbar(r)
+		return svc.unbar(r)
 	}
 	if r.Cold == nil || r.Cold.Starts.IsZero() {
 		return nil
@@ -290,5 +290,5 @@ func (mv *Mover) endStartLocked(ctx context.Context, r records.Record) error {
 			return err
 		}
 	}
-	return mv.Here.Barriers.Lift(barrierOf(mv.Here, r))
+	return svc.host.here.Barriers.Lift(barrierOf(svc.host.here, r))
 }

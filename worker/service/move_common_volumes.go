@@ -11,22 +11,22 @@ import (
 
 // ShareVolumes implements tree.SourceFiles.
 func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) error {
-	return src.e.WithLock(ctx, func() error {
-		r := src.e.Record()
+	return src.svc.WithLock(ctx, func() error {
+		r := src.svc.Record()
 		if r.Migration != src.id || r.Role != migration.Source {
-			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 		}
 		r.Place.CommonVolumes = c
 		if err := resources.CheckCommonVolumes(r.Place); err != nil {
 			return err
 		}
-		return src.mover.Here.Store.Put(r)
+		return src.svc.host.here.Store.Put(r)
 	})
 }
 
 // commonVolumes returns the volumes that the workload shares with others that move together with it, or nil.
 func (src *sourceTree) commonVolumes() *volumes.Common {
-	if c := src.e.Record().Place.CommonVolumes; c != nil && c.Own.Migration == src.id {
+	if c := src.svc.Record().Place.CommonVolumes; c != nil && c.Own.Migration == src.id {
 		return c
 	}
 	return nil
@@ -37,7 +37,7 @@ func (src *sourceTree) writers() []int {
 	pids := src.rec.Pids()
 	if c := src.commonVolumes(); c != nil {
 		for _, m := range c.Mates {
-			pids = append(pids, src.mover.Here.Store.Get(m.Name).Pids()...)
+			pids = append(pids, src.svc.host.here.Store.Get(m.Name).Pids()...)
 		}
 	}
 	return pids

@@ -50,7 +50,7 @@ func nested(t *testing.T, from, to string, l *sourceTree, s *reservation) {
 		}
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: inner, Inside: "/inner"}})
 	}
-	s.List = l.driver.Inspector.Files(s.mover.Here, s.rec)
+	s.List = l.driver.Inspector.Files(s.svc.host.here, s.rec)
 }
 
 func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
@@ -60,7 +60,7 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 	write(t, from+"/lost+found", "the disk's")
 	write(t, from+"/table", strings.Repeat("row", 1<<20))
 	write(t, from+"/deep/inner/one", "1")
-	write(t, l.mover.Here.Store.Output("w")+"/stdout", "said")
+	write(t, l.svc.host.here.Store.Output("w")+"/stdout", "said")
 	if found := mirrored(t, l, s, mirror.PassOptions{}); found.Longest.Path != "/data/table" || found.Sent < 3<<20 {
 		t.Errorf("found %+v", found)
 	}
@@ -81,7 +81,7 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 	mirrored(t, l, s, mirror.PassOptions{When: mirror.Again, Last: true})
 
 	for path, want := range map[string]string{
-		to + "/table": strings.Repeat("row", 1<<20) + "last", to + "/deep/inner/two": "1", to + "/deep/inner/three": "1", s.mover.Here.Store.Output("w") + "/stdout": "said",
+		to + "/table": strings.Repeat("row", 1<<20) + "last", to + "/deep/inner/two": "1", to + "/deep/inner/three": "1", s.svc.host.here.Store.Output("w") + "/stdout": "said",
 	} {
 		if got, err := os.ReadFile(path); err != nil || string(got) != want {
 			t.Errorf("%s holds %d bytes, want %d, %v", path, len(got), len(want), err)
@@ -120,27 +120,27 @@ func pair(t *testing.T) (from, to string, l *sourceTree, s *reservation) {
 	t.Helper()
 	dir := t.TempDir()
 	from, to = filepath.Join(dir, "from"), filepath.Join(dir, "to")
-	mv, g := bareMover(t), bareMover(t)
+	mv, g := hostInTempDir(t), hostInTempDir(t)
 	spec := workload.Spec{Name: "w", Kind: workload.Run}
 	shared := volumes.Volume{Volume: workload.Volume{Host: filepath.Join(dir, "shared"), Shared: true}}
-	for _, d := range []string{from, to, shared.Host, mv.Here.Store.Output("w"), g.Here.Store.Output("w")} {
+	for _, d := range []string{from, to, shared.Host, mv.here.Store.Output("w"), g.here.Store.Output("w")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l = &sourceTree{mover: mv, e: mv.Registry.Entry("w"), id: "m", driver: kinds.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
-	s = &reservation{mover: g, e: g.Registry.Entry("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
-	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.Here, s.rec)}
+	l = &sourceTree{svc: mv.service("w"), id: "m", driver: kinds.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
+	s = &reservation{svc: g.service("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
+	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.here, s.rec)}
 	return from, to, l, s
 }
 
-// bareMover returns a Mover without trees, whose directories are the test's.
-func bareMover(t *testing.T) *Mover {
+// hostInTempDir returns a Host without trees, whose directories are the test's.
+func hostInTempDir(t *testing.T) *Host {
 	t.Helper()
 	stored, err := records.OpenStore(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	here := &resources.Host{Store: stored, RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	return &Mover{Here: here, Log: here.Log, Registry: newRegistry(here)}
+	return bareHost(t, here)
 }

@@ -112,17 +112,17 @@ func (k *keptPackets) close() {
 // ExpectDatagrams implements tree.TargetProcess.
 func (s *reservation) ExpectDatagrams(waiting queue.Datagrams) {
 	if s.datagrams = waiting; waiting.Count > fewDatagrams {
-		s.mover.Here.GrowUDPBuffers(s.e.Name, cgroup.Group(s.e.Record().Place.Cgroup)) // a container's runtime chooses it late
+		s.svc.host.here.GrowUDPBuffers(s.svc.Name, cgroup.Group(s.svc.Record().Place.Cgroup)) // a container's runtime chooses it late
 	}
 }
 
 // followDatagrams keeps new datagrams from overtaking those that wait on the source. The address is published next.
 func (s *reservation) followDatagrams() {
-	at, ok := address.QueuePlace(s.mover.Here.Address(s.rec.Spec))
+	at, ok := address.QueuePlace(s.svc.host.here.Address(s.rec.Spec))
 	if !ok || s.datagrams.Count == 0 {
 		return
 	}
-	log := s.mover.Log.With("workload", s.e.Name)
+	log := s.svc.host.log.With("workload", s.svc.Name)
 	if err := queue.Follow(at, s.datagrams, log); err != nil {
 		log.Warn("new datagrams may overtake those that have waited in the blackout", "error", err)
 	}

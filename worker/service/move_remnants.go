@@ -20,21 +20,21 @@ import (
 )
 
 // Remnants implements tree.Host.
-func (mv *Mover) Remnants() tree.Remnants { return remnants{mv} }
+func (h *Host) Remnants() tree.Remnants { return remnants{h} }
 
 // remnants implements tree.Remnants.
-type remnants struct{ mover *Mover }
+type remnants struct{ host *Host }
 
 // onTarget calls f under the lock of the workload that a migration has brought here, unless there is none, or its
 // removal has begun.
-func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Entry, records.Record) error) error {
-	e := rm.mover.moved(id)
-	if e == nil {
+func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Service, records.Record) error) error {
+	svc := rm.host.moved(id)
+	if svc == nil {
 		return nil
 	}
-	return e.WithLock(ctx, func() error {
-		if r := e.Record(); r.Migration == id && r.Role == migration.Target && !r.Undoing {
-			return f(e, r)
+	return svc.WithLock(ctx, func() error {
+		if r := svc.Record(); r.Migration == id && r.Role == migration.Target && !r.Undoing {
+			return f(svc, r)
 		}
 		return nil
 	})
@@ -42,17 +42,17 @@ func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Entry,
 
 // Changed implements tree.Remnants.
 func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Moment) (bool, error) {
-	e := rm.mover.moved(id)
-	if e == nil {
+	svc := rm.host.moved(id)
+	if svc == nil {
 		return true, nil
 	}
-	r := e.Record()
+	r := svc.Record()
 	t := r.Spec.Traits()
 	if len(r.Spec.Shared()) > 0 || t.DurableAtVerdict && r.State != records.Reserved { // others write these files too
 		return true, nil
 	}
 	r.State = workload.Exited // a restore has moved the files from where they were received
-	list := kinds.Driver(r.Spec).Inspector.Files(rm.mover.Here, r).Persistent()
+	list := kinds.Driver(r.Spec).Inspector.Files(rm.host.here, r).Persistent()
 	if t.Transient {
 		list = slices.DeleteFunc(list, func(d files.Dir) bool { return d.Number == files.Layer })
 	}
@@ -61,11 +61,11 @@ func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Mom
 
 // Files implements tree.Remnants.
 func (rm remnants) Files(id migration.ID) workerapi.FilesState {
-	e := rm.mover.moved(id)
-	if e == nil {
+	svc := rm.host.moved(id)
+	if svc == nil {
 		return ""
 	}
-	switch r := e.Record(); {
+	switch r := svc.Record(); {
 	case r.Undoing:
 		return ""
 	case r.Flushed, r.Spec.Traits().DurableAtVerdict:
@@ -82,20 +82,20 @@ func isMissing(v volumes.Volume) bool { return v.Brought && v.On != "" && v.Repl
 
 // SetAside implements tree.Remnants.
 func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
-	here := rm.mover.Here
-	return rm.onTarget(ctx, id, func(e *Entry, r records.Record) error {
+	here := rm.host.here
+	return rm.onTarget(ctx, id, func(svc *Service, r records.Record) error {
 		for _, v := range r.Place.Volumes {
 			to := v.RescuePath()
 			if to == "" || !v.Brought || v.On == "" || !files.Exists(v.Host) || isMissing(v) {
 				continue
 			}
-			if err := here.Asides.Add(e.Name, v.Host, to); err != nil {
+			if err := here.Asides.Add(svc.Name, v.Host, to); err != nil {
 				return err
 			}
 			if err := v.Rescue(to); err != nil {
 				return errs.Wrap(err, "set volume %s aside", v.Host)
 			}
-			rm.mover.Log.Warn("a move was rolled back after the service had run here; its files are set aside", "workload", e.Name, "dir", to)
+			rm.host.log.Warn("a move was rolled back after the service had run here; its files are set aside", "workload", svc.Name, "dir", to)
 		}
 		if err := here.SetRootAside(r); err != nil {
 			return err
@@ -107,15 +107,15 @@ func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
 
 // Stay implements tree.Remnants.
 func (rm remnants) Stay(ctx context.Context, id migration.ID) error {
-	mv := rm.mover
-	return rm.onTarget(ctx, id, func(e *Entry, r records.Record) error {
+	mv := rm.host
+	return rm.onTarget(ctx, id, func(svc *Service, r records.Record) error {
 		if !r.HasEnded() {
 			return nil
 		}
-		defer mv.Attached.Confirm(ctx, e.Name, id)
-		defer mv.Local.Confirm(ctx, e.Name, id)
-		r.Apply(mv.Registry.Boot, restart.MovedIn{Crashed: canRestart(r)})
-		return mv.Here.Store.Put(r)
+		defer mv.attached.Confirm(ctx, svc.Name, id)
+		defer mv.local.Confirm(ctx, svc.Name, id)
+		r.Apply(mv.boot, restart.MovedIn{Crashed: canRestart(r)})
+		return mv.here.Store.Put(r)
 	})
 }
 
@@ -128,7 +128,7 @@ func canRestart(r records.Record) bool {
 
 // hasCrashed reports whether the tree's root is known to have ended with a failure.
 func (s *reservation) hasCrashed() bool {
-	if r := s.e.Record(); r.HasEnded() {
+	if r := s.svc.Record(); r.HasEnded() {
 		return r.ExitKnown && (r.ExitCode != 0 || r.Signal != 0)
 	}
 	_, code, signal := s.rootState()
@@ -138,16 +138,16 @@ func (s *reservation) hasCrashed() bool {
 // acceptDeadLocked records a copy that was killed before Accept as this host's workload, and returns the new record.
 func (s *reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
 	r.Epoch, r.Started = r.Epoch+1, time.Now().UTC()
-	s.mover.Follower.NoteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
+	s.svc.noteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
 	r.Uncleared = true
-	s.e.KeepLocked(r)
-	s.mover.Follower.CleanUpLocked(ctx, s.e, r)
-	return s.e.Record()
+	s.svc.KeepLocked(r)
+	s.svc.cleanUpLocked(ctx, r)
+	return s.svc.Record()
 }
 
 // KeepsImages implements tree.Remnants.
 func (rm remnants) KeepsImages(images string) bool {
-	return slices.ContainsFunc(rm.mover.Here.Store.All(), func(r records.Record) bool {
+	return slices.ContainsFunc(rm.host.here.Store.All(), func(r records.Record) bool {
 		return r.Kept != nil && r.Kept.Images == images && r.Alive()
 	})
 }

@@ -34,8 +34,7 @@ import (
 // reservation is what the target of a migration has set up for the incoming tree. It implements tree.Reservation and
 // its parts.
 type reservation struct {
-	mover  *Mover
-	e      *Entry
+	svc    *Service
 	id     migration.ID
 	rec    records.Record
 	client *keeper.Client
@@ -48,61 +47,61 @@ type reservation struct {
 }
 
 // Reserve implements tree.Host. It first removes the ended copies of the workload, and of the other members of its set.
-func (mv *Mover) Reserve(
+func (h *Host) Reserve(
 	ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
 ) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
-	if err := mv.forgetEndedMembers(ctx, inv); err != nil {
+	if err := h.forgetEndedMembers(ctx, inv); err != nil {
 		return nil, err
 	}
-	e := mv.Registry.Entry(inv.Spec.Name)
-	unlock, err := e.Lock(ctx)
+	svc := h.service(inv.Spec.Name)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	old := e.Record()
+	old := svc.Record()
 	if old.Migration == id && old.Role == migration.Target {
-		return mv.reservationOf(ctx, e, old)
+		return svc.reservationOf(ctx, old)
 	}
 	if err := old.NotOlder(epoch); err != nil {
 		return nil, err
 	}
-	if err := mv.Fit(); err != nil && !inv.Cold {
-		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
+	if err := h.cfg.Fit(); err != nil && !inv.Cold {
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", svc.Name, err)
 	}
 	switch {
 	case old.State == records.Reserved:
-		return nil, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", e.Name, old.Migration)
+		return nil, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", svc.Name, old.Migration)
 	case old.State == workload.Fenced:
-		return nil, errs.New(errs.Conflict, "service %s left a stopped copy on this host when it moved away", e.Name).
-			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.Name)
+		return nil, errs.New(errs.Conflict, "service %s left a stopped copy on this host when it moved away", svc.Name).
+			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", svc.Name)
 	case old.Alive():
-		return nil, errs.New(errs.Conflict, "service %s has a copy on this host, %s", e.Name, old.State).
-			WithNext("remove it with `drover rm --force %s`", e.Name)
+		return nil, errs.New(errs.Conflict, "service %s has a copy on this host, %s", svc.Name, old.State).
+			WithNext("remove it with `drover rm --force %s`", svc.Name)
 	case old.State != records.Gone:
-		if err := mv.forgetEndedLocked(ctx, e); err != nil {
+		if err := svc.forgetEndedLocked(ctx); err != nil {
 			return nil, err
 		}
-		old = e.Record()
+		old = svc.Record()
 	}
-	s, err := mv.reserve(ctx, e, old, inv, epoch, id, c)
+	s, err := svc.reserve(ctx, old, inv, epoch, id, c)
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", svc.Name, err)
 	}
 	return s, nil
 }
 
 // reserve creates a reservation in place of the record old. It stores the record before it makes anything, so that the
-// next worker can clean up after a crash. The caller holds e's lock.
-func (mv *Mover) reserve(
-	ctx context.Context, e *Entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
+// next worker can clean up after a crash. The caller holds the lock.
+func (svc *Service) reserve(
+	ctx context.Context, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
 ) (*reservation, error) {
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
-		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: mv.Registry.Boot,
+		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: svc.host.boot,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 		Began: inv.Started, Packages: inv.Packages,
 	}
@@ -110,32 +109,32 @@ func (mv *Mover) reserve(
 	r.Expected.Ports = probe.Lasting(inv.Served())
 	r.Place = resources.Awaited(inv.SingleFiles, c)
 	d := kinds.Driver(r.Spec)
-	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
+	if err := d.Target.Expect(ctx, svc.host.here, &r, inv); err != nil {
 		return nil, err
 	}
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
-	lacking, err := resources.LinksOn(mv.Here).Check(ctx, r.Spec, inv.Links)
+	lacking, err := resources.LinksOn(svc.host.here).Check(ctx, r.Spec, inv.Links)
 	if err != nil {
 		return nil, err
 	}
 	if !inv.Cold {
-		planPids(mv.Log, &r, inv.HostPids())
+		planPids(svc.host.log, &r, inv.HostPids())
 	} else if err := expectCold(&r, inv); err != nil {
 		return nil, err
 	}
 	var u resources.Undo
-	defer u.Run(ctx, mv.Log)
+	defer u.Run(ctx, svc.host.log)
 	u.Add(func(context.Context) error {
-		mv.Follower.PutBackLocked(e, old, r.Service)
+		svc.putBackLocked(old, r.Service)
 		return nil
 	})
-	u.Add(func(ctx context.Context) error { return mv.Follower.Destroy(ctx, r, resources.MoveAway) })
-	if err := mv.Here.Store.Put(r); err != nil {
+	u.Add(func(ctx context.Context) error { return svc.destroy(ctx, r, resources.MoveAway) })
+	if err := svc.host.here.Store.Put(r); err != nil {
 		return nil, err
 	}
-	if err := mv.Access.Arrive(ctx, r.Spec, inv.Firewall, inv.SetAddresses); err != nil {
+	if err := svc.host.access.Arrive(ctx, r.Spec, inv.Firewall, inv.SetAddresses); err != nil {
 		return nil, err
 	}
 	if r.Service.Arrives {
@@ -146,30 +145,30 @@ func (mv *Mover) reserve(
 	if err := resources.MakeVolumeParents(&r.Place, inv.Access); err != nil {
 		return nil, err
 	}
-	if err := mv.Here.ReceiveCommonVolumes(ctx, &r, func() error { return mv.Here.Store.Put(r) }); err != nil {
+	if err := svc.host.here.ReceiveCommonVolumes(ctx, &r, func() error { return svc.host.here.Store.Put(r) }); err != nil {
 		return nil, err
 	}
-	if _, err := resources.LinksOn(mv.Here).Make(&r, lacking, inv.Access); err != nil {
+	if _, err := resources.LinksOn(svc.host.here).Make(&r, lacking, inv.Access); err != nil {
 		return nil, err
 	}
-	if err := mv.Here.Store.Put(r); err != nil { // record drover's directories before filling them
+	if err := svc.host.here.Store.Put(r); err != nil { // record drover's directories before filling them
 		return nil, err
 	}
-	if _, err := d.Target.Prepare(ctx, mv.Here, &r); err != nil {
+	if _, err := d.Target.Prepare(ctx, svc.host.here, &r); err != nil {
 		return nil, err
 	}
-	if err := mv.Here.AwaitPrograms(&r, inv.Mounts); err != nil {
+	if err := svc.host.here.AwaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
-	mv.Here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the pause
-	if err := mv.Here.MakeImages(e.Name); err != nil {
+	svc.host.here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the pause
+	if err := svc.host.here.MakeImages(svc.Name); err != nil {
 		return nil, err
 	}
-	if err := mv.Here.Store.Put(r); err != nil {
+	if err := svc.host.here.Store.Put(r); err != nil {
 		return nil, err
 	}
-	mv.Servers.Arrive(e.Name, inv.Servers, slices.Collect(maps.Keys(inv.Members)))
-	s, err := mv.reservationOf(ctx, e, r)
+	svc.host.servers.Arrive(svc.Name, inv.Servers, slices.Collect(maps.Keys(inv.Members)))
+	s, err := svc.reservationOf(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -178,18 +177,18 @@ func (mv *Mover) reserve(
 }
 
 // reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
-func (mv *Mover) reservationOf(ctx context.Context, e *Entry, r records.Record) (*reservation, error) {
+func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*reservation, error) {
 	d := kinds.Driver(r.Spec)
-	s := &reservation{mover: mv, e: e, id: r.Migration, rec: r, client: mv.Here.Keeper(e.Name), arrival: d.Target.Arrive(mv.Here, r)}
-	if s.Receiver = (&files.Receiver{Workload: e.Name, List: d.Inspector.Files(mv.Here, r)}); r.Spec.Traits().OwnTmpfs {
-		s.Staging = mv.Here.Staging(e.Name)
+	s := &reservation{svc: svc, id: r.Migration, rec: r, client: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
+	if s.Receiver = (&files.Receiver{Workload: svc.Name, List: d.Inspector.Files(svc.host.here, r)}); r.Spec.Traits().OwnTmpfs {
+		s.Staging = svc.host.here.Staging(svc.Name)
 	}
-	if _, err := mv.Here.Spawn(ctx, r.Spec, r.Place); err != nil {
+	if _, err := svc.host.here.Spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
 	var err error
 	if s.hold, err = s.client.HoldOf(ctx, true); err != nil {
-		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", svc.Name, err)
 	}
 	return s, nil
 }
@@ -203,19 +202,19 @@ func (s *reservation) Program() tree.TargetProgram     { return s }
 func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
 func (s *reservation) Options() engine.Options { return s.arrival.Options() }
 func (s *reservation) Hold() engine.Hold       { return s.hold }
-func (s *reservation) Images() string          { return s.mover.Here.Images(s.e.Name) }
+func (s *reservation) Images() string          { return s.svc.host.here.Images(s.svc.Name) }
 
 // NetNS implements tree.TargetProcess.
 func (s *reservation) NetNS() string {
-	return kinds.Driver(s.rec.Spec).Inspector.NetNS(s.mover.Here, s.rec)
+	return kinds.Driver(s.rec.Spec).Inspector.NetNS(s.svc.host.here, s.rec)
 }
 
 func (s *reservation) Engine() engine.Engine {
-	return driver.RestoreEngine(s.mover.Here, s.rec, s.arrival, s.client, nil)
+	return driver.RestoreEngine(s.svc.host.here, s.rec, s.arrival, s.client, nil)
 }
 
 func (s *reservation) Inherit() map[string]string {
-	if path := s.mover.Here.Address(s.rec.Spec).NetNS(); path != "" {
+	if path := s.svc.host.here.Address(s.rec.Spec).NetNS(); path != "" {
 		return map[string]string{driver.NetKey: path}
 	}
 	return nil
@@ -223,7 +222,7 @@ func (s *reservation) Inherit() map[string]string {
 
 // Kill implements tree.TargetProcess.
 func (s *reservation) Kill(ctx context.Context) error {
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target || r.Place.Cgroup == "" {
 		return nil
 	}
@@ -232,14 +231,14 @@ func (s *reservation) Kill(ctx context.Context) error {
 
 // Accept implements tree.Reservation. epoch is that of the verdict.
 func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
-	unlock, err := s.e.Lock(ctx)
+	unlock, err := s.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
-		return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.svc.Name)
 	}
 	if err := r.NotOlder(epoch); err != nil {
 		return err
@@ -254,7 +253,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 			return err
 		}
 		if st.Pid != pid {
-			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.e.Name, st.Pid, pid)
+			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.svc.Name, st.Pid, pid)
 		}
 		r.Epoch, r.Started, r.Barred = epoch, time.Now().UTC(), nil
 		r.Runs(pid, st.Birth, stopped)
@@ -264,22 +263,22 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	// Unfence before saving, because the tree is unreachable until then. A restarted worker repeats both. A tree that has
 	// crashed stays fenced: this host would reset the connections that the source is about to take back.
 	if !crashed {
-		if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {
+		if err := s.svc.host.here.Address(r.Spec).Publish(ctx); err != nil {
 			return err
 		}
 	}
-	if err := s.mover.Here.Store.Put(r); err != nil {
+	if err := s.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
 	if first {
-		s.mover.Follower.Follow(s.e)
+		s.svc.follow()
 	}
 	// The tree runs: what follows is tidying up.
 	if err := s.LeaveTmpfs(ctx); err != nil {
-		s.mover.Log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.e.Name, "error", err)
+		s.svc.host.log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.svc.Name, "error", err)
 	}
-	if err := s.mover.Here.RemoveImages(s.e.Name); err != nil {
-		s.mover.Log.Error("cannot remove a moved workload's images", "workload", s.e.Name, "error", err)
+	if err := s.svc.host.here.RemoveImages(s.svc.Name); err != nil {
+		s.svc.host.log.Error("cannot remove a moved workload's images", "workload", s.svc.Name, "error", err)
 	}
 	s.rec = r
 	return nil
@@ -289,7 +288,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 func (s *reservation) rootState() (alive bool, code *int, signal int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Pid == 0 {
 		return false, nil, 0
 	}
@@ -315,12 +314,12 @@ func (s *reservation) rootState() (alive bool, code *int, signal int) {
 func (s *reservation) Discard(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	unlock, err := s.e.Lock(ctx)
+	unlock, err := s.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
@@ -329,47 +328,47 @@ func (s *reservation) Discard(ctx context.Context) error {
 	if r.Cold != nil {
 		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
 	}
-	if err := s.mover.Here.Store.Put(r); err != nil {
+	if err := s.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
-	if err := s.mover.endStartLocked(ctx, r); err != nil {
+	if err := s.svc.endStartLocked(ctx, r); err != nil {
 		return err
 	}
-	if err := s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway); err != nil {
+	if err := s.svc.forget(ctx, r, resources.MoveAway); err != nil {
 		return err
 	}
-	_ = s.mover.Local.Conclude(ctx) // its check repeats that, and reports an error
+	_ = s.svc.host.local.Conclude(ctx) // its check repeats that, and reports an error
 	return nil
 }
 
 // Fills implements tree.Filler.
 func (s *reservation) Fills(ctx context.Context) error {
-	return snapshot.FillerOf(s.mover.Here, s.e.Name).Possible(ctx)
+	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Possible(ctx)
 }
 
 // Fill implements tree.Filler.
 func (s *reservation) Fill(ctx context.Context, memory filler.Files, eager bool) (letGo func(), err error) {
-	return snapshot.FillerOf(s.mover.Here, s.e.Name).Start(ctx, s.Cgroup(), memory, eager)
+	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Start(ctx, s.Cgroup(), memory, eager)
 }
 
 // Filling implements tree.Filler.
 func (s *reservation) Filling() (tree.Filling, error) {
-	return snapshot.FillerOf(s.mover.Here, s.e.Name).Filling()
+	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Filling()
 }
 
 // Keep implements tree.Reservation.
 func (s *reservation) Keep(ctx context.Context) error {
-	unlock, err := s.e.Lock(ctx)
+	unlock, err := s.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
 	if r.State == records.Reserved && r.Cold == nil {
-		if err := s.mover.unbar(r); err != nil {
+		if err := s.svc.unbar(r); err != nil {
 			return err
 		}
 		r.Barred = nil
@@ -378,30 +377,30 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if err := s.unfenceCrashed(ctx, r); err != nil {
 		return err
 	}
-	s.mover.Here.SweepPrograms(ctx, r)
-	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
-	defer s.mover.Local.Confirm(ctx, s.e.Name, s.id)
+	s.svc.host.here.SweepPrograms(ctx, r)
+	defer s.svc.host.attached.Confirm(ctx, s.svc.Name, s.id) // last, because a job may use the service's unit
+	defer s.svc.host.local.Confirm(ctx, s.svc.Name, s.id)
 	r.Expected.IsDue = true
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
-		s.e.KeepLocked(r)
+		s.svc.KeepLocked(r)
 		return nil
 	}
-	r.Apply(s.mover.Registry.Boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})
+	r.Apply(s.svc.host.boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})
 	r.Cold, r.Service.Cold = nil, false
-	if err := s.mover.Here.Store.Put(r); err != nil {
+	if err := s.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
 	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
-	s.mover.Follower.Supervise(s.e)
+	_ = s.svc.rearmLocked(soon) // try before the migration ends; Supervise retries and logs
+	s.svc.supervise()
 	return nil
 }
 
 // unfenceCrashed lifts the fence that Accept has left around a crashed tree, if its end is not recorded yet. An end that
 // is recorded after the move keeps the address as it is, for the service's next tree.
 func (s *reservation) unfenceCrashed(ctx context.Context, r records.Record) error {
-	at := s.mover.Here.Address(r.Spec)
+	at := s.svc.host.here.Address(r.Spec)
 	if !r.Alive() || r.State == workload.Fenced || !address.IsOnlyFenced(at) {
 		return nil
 	}

@@ -31,7 +31,7 @@ func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 func (s *reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	arrival, err := s.mover.Local.Receive(ctx, s.id, inv, conn)
+	arrival, err := s.svc.host.local.Receive(ctx, s.id, inv, conn)
 	if arrival != nil {
 		s.Local = arrival
 	}
@@ -54,40 +54,40 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 			return mirror.Volume{}, nil, err
 		}
 		if d.Volume == nil {
-			return v, s.mover.Here.SimilarRoot(s.rec.Spec), nil
+			return v, s.svc.host.here.SimilarRoot(s.rec.Spec), nil
 		}
 		open := d.Volume.OpenAside
-		if old, has := resources.OutdatedOn(s.mover.Here).Latest(d.Volume.Host); has && !d.Volume.File {
+		if old, has := resources.OutdatedOn(s.svc.host.here).Latest(d.Volume.Host); has && !d.Volume.File {
 			open = old.Open
 		}
 		aside, err := open()
 		if err != nil {
-			s.mover.Log.Warn("what was set aside for a volume is not inspected", "workload", s.e.Name, "volume", d.Host, "error", err)
+			s.svc.host.log.Warn("what was set aside for a volume is not inspected", "workload", s.svc.Name, "volume", d.Host, "error", err)
 		}
 		return v, aside, nil
 	})
 	if err == nil && bytes > 0 {
-		s.mover.Log.Info("files are here from before", "workload", s.e.Name, "bytes", bytes, "took", time.Since(begun))
+		s.svc.host.log.Info("files are here from before", "workload", s.svc.Name, "bytes", bytes, "took", time.Since(begun))
 	}
 	return err
 }
 
 // Sync implements tree.TargetFiles.
 func (s *reservation) Sync(ctx context.Context) error {
-	r := s.e.Record()
+	r := s.svc.Record()
 	if r.Cold == nil && r.State == records.Reserved && r.Spec.IsContainer() {
-		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.e.Name)
+		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.svc.Name)
 	}
-	if err := errors.Join(s.arrival.Sync(ctx), s.mover.Local.Sync()); err != nil {
+	if err := errors.Join(s.arrival.Sync(ctx), s.svc.host.local.Sync()); err != nil {
 		return err
 	}
 	if err := s.List.Sync(ctx); err != nil || r.Cold != nil {
 		return err
 	}
-	return s.e.WithLock(ctx, func() error {
-		if r := s.e.Record(); r.Migration == s.id && r.Role == migration.Target {
+	return s.svc.WithLock(ctx, func() error {
+		if r := s.svc.Record(); r.Migration == s.id && r.Role == migration.Target {
 			r.Flushed = true
-			s.e.KeepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
+			s.svc.KeepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
 		}
 		return nil
 	})

@@ -26,8 +26,7 @@ import (
 // sourceTree is a process tree that a migration has acquired on its source. It implements tree.SourceTree and its
 // parts.
 type sourceTree struct {
-	mover  *Mover
-	e      *Entry
+	svc    *Service
 	id     migration.ID
 	rec    records.Record // as it was acquired
 	driver driver.Driver
@@ -39,32 +38,32 @@ type sourceTree struct {
 }
 
 // Acquire implements tree.Host. It is idempotent for the same migration.
-func (mv *Mover) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
-	return mv.acquire(ctx, name, epoch, id, nil)
+func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.acquireFor(ctx, name, epoch, id, nil)
 }
 
-// acquire is Acquire, for a cold move unless cold is nil.
-func (mv *Mover) acquire(
+// acquireFor is Acquire, for a cold move unless cold is nil.
+func (h *Host) acquireFor(
 	ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold,
 ) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
-	e, err := mv.Registry.Listed(name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := r.NotOlder(epoch); err != nil {
 		return nil, err
 	}
 	if r.Migration == id && r.Role == migration.Source {
-		return mv.sourceOf(ctx, e, r)
+		return svc.sourceOf(ctx, r)
 	}
 	if err := r.MayChange("move"); err != nil {
 		return nil, err
@@ -72,13 +71,13 @@ func (mv *Mover) acquire(
 	if r.State != workload.Running && r.State != workload.Stopped {
 		return nil, errs.New(errs.Conflict, "service %s is %s: there are no processes to move", name, r.State).WithNext("see `drover show %s`", name)
 	}
-	if err := mv.mayAcquire(ctx, r, cold); err != nil {
+	if err := svc.mayAcquire(ctx, r, cold); err != nil {
 		return nil, errs.New(errs.KindOf(err), "move service %s: %w", name, err)
 	}
-	if err := mv.Outputs.ReleaseLocked(e); err != nil { // no points are taken during a migration
+	if err := svc.releaseOutputLocked(); err != nil { // no points are taken during a migration
 		return nil, err
 	}
-	if r, err = mv.Dumper.PrepareLocked(ctx, e, "move"); err != nil {
+	if r, err = svc.prepareDumpLocked(ctx, "move"); err != nil {
 		return nil, err
 	}
 	if r.State == workload.Running {
@@ -89,30 +88,30 @@ func (mv *Mover) acquire(
 	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
 	r.Cold, r.Service.Cold = cold, cold != nil
-	src, err := mv.sourceOf(ctx, e, r)
+	src, err := svc.sourceOf(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := mv.Here.Store.Put(r); err != nil {
+	if err := h.here.Store.Put(r); err != nil {
 		return nil, err
 	}
 	return src, nil
 }
 
 // sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
-func (mv *Mover) sourceOf(ctx context.Context, e *Entry, r records.Record) (*sourceTree, error) {
-	src := &sourceTree{mover: mv, e: e, id: r.Migration, rec: r, driver: kinds.Driver(r.Spec), client: mv.Here.Keeper(e.Name).For(r.Migration)}
+func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*sourceTree, error) {
+	src := &sourceTree{svc: svc, id: r.Migration, rec: r, driver: kinds.Driver(r.Spec), client: svc.host.here.Keeper(svc.Name).For(r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}
-	if _, err := mv.Here.Spawn(ctx, r.Spec, r.Place); err != nil {
+	if _, err := svc.host.here.Spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
 	var err error
 	if src.hold, err = src.client.HoldOf(ctx, false); err != nil {
-		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", svc.Name, err)
 	}
-	if src.opts, err = mv.Dumper.Options(ctx, r); err != nil {
+	if src.opts, err = svc.dumpOptions(ctx, r); err != nil {
 		return nil, err
 	}
 	return src, nil
@@ -127,13 +126,13 @@ func (src *sourceTree) Program() tree.SourceProgram     { return src }
 func (src *sourceTree) Tree() engine.Tree { return src.driver.Inspector.Trees(src.rec)[0] }
 func (src *sourceTree) Hold() engine.Hold { return src.hold }
 
-func (src *sourceTree) Engine() engine.Engine { return src.mover.Dumper.Engine(src.client, src.rec) }
+func (src *sourceTree) Engine() engine.Engine { return src.svc.dumpEngine(src.client, src.rec) }
 
 func (src *sourceTree) Options() engine.Options {
-	src.mover.mu.Lock()
-	defer src.mover.mu.Unlock()
+	src.svc.host.mu.Lock()
+	defer src.svc.host.mu.Unlock()
 	opts := src.opts
-	if o := src.mover.outgoing[src.e]; o != nil {
+	if o := src.svc.host.outgoing[src.svc]; o != nil {
 		opts.External = driver.MergeExternal(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
 	}
 	// it may have mounted or unmounted something since it was acquired
@@ -169,7 +168,7 @@ func (src *sourceTree) Throttle() (tree.Throttle, error) {
 	if !inject.Supported {
 		return cgroup.NewThrottle(src.group())
 	}
-	return cgroup.NewResumingThrottle(src.group(), calls.NewResumer(keeper.StartInjector, src.mover.Log))
+	return cgroup.NewResumingThrottle(src.group(), calls.NewResumer(keeper.StartInjector, src.svc.host.log))
 }
 
 // Unthrottle implements tree.SourceProcess.
@@ -177,7 +176,7 @@ func (src *sourceTree) Unthrottle(before string) error { return src.group().Unth
 
 // HoldChecks implements tree.SourceProcess.
 func (src *sourceTree) HoldChecks(ctx context.Context) {
-	release := src.driver.Inspector.HoldChecks(ctx, src.mover.Log, src.rec.Spec, src.rec.Place.Cgroup)
+	release := src.driver.Inspector.HoldChecks(ctx, src.svc.host.log, src.rec.Spec, src.rec.Place.Cgroup)
 	src.checks.Store(&release)
 }
 
@@ -191,7 +190,7 @@ func (src *sourceTree) releaseChecks() {
 // showState changes a source tree's state in memory only. That avoids an fsync in the pause; a restarted worker
 // reads the state from the cgroup.
 func (src *sourceTree) showState(_ context.Context, s workload.State) error {
-	src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) {
+	src.svc.host.here.Store.Change(src.svc.Name, func(r *records.Record) {
 		if r.Migration == src.id && r.Role == migration.Source && r.Alive() {
 			r.State = s
 		}
@@ -202,7 +201,7 @@ func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 // Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
 func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 	defer src.kept.close()
-	defer src.mover.Follower.Supervise(src.e)
+	defer src.svc.supervise()
 	defer src.releaseChecks()
 	return src.settle(ctx, func(r *records.Record) error {
 		if err := r.NotOlder(epoch); err != nil {
@@ -219,8 +218,8 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 			if abandoned {
 				r.GiveUp()
 			}
-			src.mover.Follower.NoteEnd(ctx, r, s, true)
-			return src.mover.Follower.FreeResources(ctx, *r)
+			src.svc.noteEnd(ctx, r, s, true)
+			return src.svc.freeResources(ctx, *r)
 		}
 		if err := src.Unfence(ctx); err != nil {
 			return err
@@ -233,7 +232,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 				return err
 			}
 		}
-		src.mover.Here.SweepPrograms(ctx, *r)
+		src.svc.host.here.SweepPrograms(ctx, *r)
 		return src.client.Forget(ctx)
 	}, "give back")
 }
@@ -242,26 +241,26 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	src.kept.close()
 	src.releaseChecks()
-	defer src.mover.Servers.Update() // its clients that stay must reach no successor
+	defer src.svc.host.servers.Update() // its clients that stay must reach no successor
 	return src.settle(ctx, func(r *records.Record) error {
-		src.mover.Attached.Leaving(ctx, *r, src.id)
-		src.mover.Local.Leaving(r.Spec.Name)
+		src.svc.host.attached.Leaving(ctx, *r, src.id)
+		src.svc.host.local.Leaving(r.Spec.Name)
 		// An earlier release has begun its migration, the last attempt has failed, or a cold move has left the unit's stop
 		// commands in place.
 		if !r.Service.Disarmed || r.Service.Returns || r.Service.Cold {
 			r.Service.Cold = false
-			if err := src.mover.Services.DisarmLocked(ctx, r, false); err != nil {
+			if err := src.svc.disarmLocked(ctx, r, false); err != nil {
 				return err
 			}
 		}
 		if final == migration.Stopped {
-			if err := src.mover.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+			if err := src.svc.host.here.Address(r.Spec).Withdraw(ctx); err != nil {
 				return err
 			}
-			if err := src.mover.Dumper.RecordNetworkLock(r); err != nil {
+			if err := src.svc.recordNetworkLock(r); err != nil {
 				return err
 			}
-			if err := src.mover.Here.Store.Put(*r); err != nil { // save the lock's name before Forget loses it
+			if err := src.svc.host.here.Store.Put(*r); err != nil { // save the lock's name before Forget loses it
 				return err
 			}
 			if err := src.client.Forget(ctx); err != nil {
@@ -272,14 +271,14 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 			// The tree is stopped by a signal, so it no longer needs the freezer.
 			return src.group().Thaw(ctx)
 		}
-		if err := src.mover.Dumper.UnlockDead(ctx, src.client, *r); err != nil {
+		if err := src.svc.unlockDead(ctx, src.client, *r); err != nil {
 			return err
 		}
-		src.mover.Here.CacheRoot(*r)
-		if err := src.mover.Follower.Destroy(ctx, *r, resources.MoveAway); err != nil {
+		src.svc.host.here.CacheRoot(*r)
+		if err := src.svc.destroy(ctx, *r, resources.MoveAway); err != nil {
 			return err
 		}
-		src.mover.retireFiles(ctx, *r)
+		src.svc.retireFiles(ctx, *r)
 		*r = r.Left(r.Epoch + 1)
 		return nil
 	}, "leave")
@@ -291,15 +290,15 @@ func (src *sourceTree) Keep(ctx context.Context, images string) error {
 	src.kept.close()
 	defer src.releaseChecks()
 	err := src.settle(ctx, func(r *records.Record) error {
-		src.mover.Attached.Leaving(ctx, *r, src.id)
-		src.mover.Local.Leaving(r.Spec.Name)
+		src.svc.host.attached.Leaving(ctx, *r, src.id)
+		src.svc.host.local.Leaving(r.Spec.Name)
 		if err := src.group().Freeze(ctx); err != nil {
 			return err
 		}
-		if err := src.mover.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+		if err := src.svc.host.here.Address(r.Spec).Withdraw(ctx); err != nil {
 			return err
 		}
-		if err := src.mover.Dumper.RecordNetworkLock(r); err != nil {
+		if err := src.svc.recordNetworkLock(r); err != nil {
 			return err
 		}
 		r.Raise(r.Epoch + 1)
@@ -311,31 +310,31 @@ func (src *sourceTree) Keep(ctx context.Context, images string) error {
 	if err != nil {
 		return err
 	}
-	return src.e.WithLock(ctx, func() error { return src.mover.Services.DisarmFencedLocked(ctx, src.e) })
+	return src.svc.WithLock(ctx, func() error { return src.svc.disarmFencedLocked(ctx) })
 }
 
 // settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later
 // calls do nothing.
 func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error, what string) error {
-	unlock, err := src.e.Lock(ctx)
+	unlock, err := src.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := src.e.Record()
+	r := src.svc.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
 		return nil
 	}
 	if err := f(&r); err != nil {
-		return errs.New(errs.KindOf(err), "%s service %s: %w", what, src.e.Name, err)
+		return errs.New(errs.KindOf(err), "%s service %s: %w", what, src.svc.Name, err)
 	}
 	r.Migration, r.Role, r.Before = "", "", ""
 	r.Added, r.Cold, r.Service.Cold = 0, nil, false
-	src.mover.mu.Lock()
-	src.mover.outgoing[src.e].close()
-	delete(src.mover.outgoing, src.e)
-	src.mover.mu.Unlock()
-	return src.mover.Here.Store.Put(r)
+	src.svc.host.mu.Lock()
+	src.svc.host.outgoing[src.svc].close()
+	delete(src.svc.host.outgoing, src.svc)
+	src.svc.host.mu.Unlock()
+	return src.svc.host.here.Store.Put(r)
 }
 
 // Memory implements tree.SourceProcess.
@@ -346,16 +345,16 @@ func (src *sourceTree) Paused() bool { return src.rec.Before == workload.Stopped
 
 // Disarm implements tree.SourceTree.
 func (src *sourceTree) Disarm(ctx context.Context) error {
-	unlock, err := src.e.Lock(ctx)
+	unlock, err := src.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := src.e.Record()
+	r := src.svc.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
-		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 	}
-	if err := src.mover.Services.DisarmLocked(ctx, &r, false); err != nil {
+	if err := src.svc.disarmLocked(ctx, &r, false); err != nil {
 		return err
 	}
 	return src.driver.Guard.BlockStarts(r)

@@ -44,27 +44,27 @@ func (o *outgoing) close() {
 
 // outgoing returns this migration's, and creates it if needed.
 func (src *sourceTree) outgoing() *outgoing {
-	mv := src.mover
+	mv := src.svc.host
 	mv.mu.Lock()
 	defer mv.mu.Unlock()
 	if mv.outgoing == nil {
-		mv.outgoing = map[*Entry]*outgoing{}
+		mv.outgoing = map[*Service]*outgoing{}
 	}
-	if o := mv.outgoing[src.e]; o == nil || o.id != src.id {
+	if o := mv.outgoing[src.svc]; o == nil || o.id != src.id {
 		o.close()
-		mv.outgoing[src.e] = &outgoing{id: src.id, sender: files.NewSender(mv.Log.With("workload", src.e.Name))}
+		mv.outgoing[src.svc] = &outgoing{id: src.id, sender: files.NewSender(mv.log.With("workload", src.svc.Name))}
 	}
-	return mv.outgoing[src.e]
+	return mv.outgoing[src.svc]
 }
 
 // list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
 func (src *sourceTree) list() (files.List, error) {
 	o, list := src.outgoing(), src.files().In(src.commonVolumes())
-	src.mover.mu.Lock()
+	src.svc.host.mu.Lock()
 	wanted, root := o.programs, o.root
-	src.mover.mu.Unlock()
+	src.svc.host.mu.Unlock()
 	if wanted != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
-		list = append(list, files.OutputDir(src.mover.Here.Store.Output(src.e.Name)))
+		list = append(list, files.OutputDir(src.svc.host.here.Store.Output(src.svc.Name)))
 	}
 	for i := range list {
 		if list[i].Number == files.Output {
@@ -90,15 +90,15 @@ func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out 
 	if err == nil {
 		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
 	}
-	return found, errs.Wrap(err, "carry the files of service %s", src.e.Name)
+	return found, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
 }
 
 // OfferLocal implements tree.SourceFiles.
 func (src *sourceTree) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
 	if conn == nil {
-		return src.mover.Local.MayGoWithout(ctx, src.rec, target)
+		return src.svc.host.local.MayGoWithout(ctx, src.rec, target)
 	}
-	src.outgoing().local, err = src.mover.Local.Offer(ctx, src.rec, conn)
+	src.outgoing().local, err = src.svc.host.local.Offer(ctx, src.rec, conn)
 	return err
 }
 
@@ -109,7 +109,7 @@ func (src *sourceTree) Tmpfs() (changed bool, err error) {
 	}
 	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
 	if err != nil {
-		return false, errs.New(errs.KindOf(err), "inspect what service %s has mounted: %w", src.e.Name, err)
+		return false, errs.New(errs.KindOf(err), "inspect what service %s has mounted: %w", src.svc.Name, err)
 	}
 	return src.outgoing().sender.Meet(here), nil
 }
@@ -127,9 +127,9 @@ func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, 
 func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := src.rec.Spec.Traits(); {
 	case src.rec.Spec.IsContainer(), w.Root && !t.Sandboxed:
-		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.e.Name)
+		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.svc.Name)
 	case !t.OwnOutput:
-		if err := os.MkdirAll(src.mover.Here.Store.Output(src.e.Name), 0o700); err != nil {
+		if err := os.MkdirAll(src.svc.host.here.Store.Output(src.svc.Name), 0o700); err != nil {
 			return err
 		}
 	}
@@ -137,18 +137,18 @@ func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	var prepared *programs.Prepared
 	var err error
 	if src.rec.Cold == nil {
-		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.rec), src.mover.Here.Store.Output(src.e.Name), w.Programs)
+		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.rec), src.svc.host.here.Store.Output(src.svc.Name), w.Programs)
 	}
 	if err == nil && w.Root && src.rec.Place.Root == "" {
 		root, err = mounts.RootOf(src.rec.Pid)
 	}
 	if err != nil {
 		prepared.Close()
-		return errs.New(errs.KindOf(err), "take the programs of service %s along: %w", src.e.Name, err)
+		return errs.New(errs.KindOf(err), "take the programs of service %s along: %w", src.svc.Name, err)
 	}
 	o := src.outgoing()
-	src.mover.mu.Lock()
-	defer src.mover.mu.Unlock()
+	src.svc.host.mu.Lock()
+	defer src.svc.host.mu.Unlock()
 	o.programs, o.root = prepared, root
 	return nil
 }
@@ -162,19 +162,19 @@ func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	if err != nil || slices.Equal(src.rec.Spec.Found(), dirs) {
 		return err
 	}
-	unlock, err := src.e.Lock(ctx)
+	unlock, err := src.svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := src.e.Record()
+	r := src.svc.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
-		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 	}
 	if err := r.AddFound(dirs); err != nil {
 		return err
 	}
-	if err := src.mover.Here.Store.Put(r); err != nil {
+	if err := src.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
 	src.rec = r
@@ -186,11 +186,11 @@ func (src *sourceTree) CheckNamed(want []workload.Volume) error { return src.rec
 
 // SendImage implements tree.SourceContainer.
 func (src *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
-	return src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Image, conn)
+	return src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Image, conn)
 }
 
 // SendRecords implements tree.SourceContainer.
 func (src *sourceTree) SendRecords(ctx context.Context, conn io.ReadWriter) error {
-	_, err := src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Records, conn)
+	_, err := src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Records, conn)
 	return err
 }

@@ -14,15 +14,15 @@ import (
 
 // Fence implements tree.SourceNetwork. It blocks the tree's address without touching its sockets.
 func (src *sourceTree) Fence(ctx context.Context) error {
-	return src.mover.Here.Address(src.rec.Spec).Fence(ctx)
+	return src.svc.host.here.Address(src.rec.Spec).Fence(ctx)
 }
 
 // Unfence implements tree.SourceNetwork. An abandoned tree stays fenced, because its address is another host's by now.
 func (src *sourceTree) Unfence(ctx context.Context) error {
-	if src.e.Record().IsAbandoned() {
+	if src.svc.Record().IsAbandoned() {
 		return nil
 	}
-	host := src.mover.Here.AddressHost()
+	host := src.svc.host.here.AddressHost()
 	host.Reachable = src.kept.resume
 	at := host.Of(src.rec.Spec)
 	if path := at.NetNS(); path != "" && !rootLives(src.rec) {
@@ -36,12 +36,12 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 
 // Shut implements tree.SourceNetwork. It holds back new connections until the gate is opened.
 func (src *sourceTree) Shut() tree.Gate {
-	return src.mover.Dumper.ShutGate(src.rec, src.rec.Spec.Address == "", sockets.Bridged{})
+	return src.svc.shutGate(src.rec, src.rec.Spec.Address == "", sockets.Bridged{})
 }
 
 // ShutInSet implements tree.SourceNetwork.
 func (src *sourceTree) ShutInSet(b sockets.Bridged) tree.Gate {
-	return src.mover.Dumper.ShutGate(src.rec, false, b)
+	return src.svc.shutGate(src.rec, false, b)
 }
 
 // Committed implements tree.SourceNetwork.
@@ -56,15 +56,15 @@ func (src *sourceTree) Aborted() { src.kept.abort() }
 // TakeBack implements tree.SourceNetwork.
 func (src *sourceTree) TakeBack() error {
 	if src.kept.expectsBurst() {
-		src.mover.Here.GrowUDPBuffers(src.e.Name, src.group())
+		src.svc.host.here.GrowUDPBuffers(src.svc.Name, src.group())
 	}
 	return src.driver.Source.TakeBack(src.rec)
 }
 
 // Divert implements tree.SourceNetwork.
 func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
-	log := src.mover.Log.With("workload", src.e.Name)
-	if at, ok := address.QueuePlace(src.mover.Here.Address(src.rec.Spec)); ok {
+	log := src.svc.host.log.With("workload", src.svc.Name)
+	if at, ok := address.QueuePlace(src.svc.host.here.Address(src.rec.Spec)); ok {
 		q, err := src.kept.openQueue(at, log)
 		if q == nil {
 			return nil, err
@@ -72,10 +72,10 @@ func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
 		return q, nil
 	}
 	addr, ok := src.rec.Spec.Routed()
-	if !ok || src.mover.Here.Router == nil {
+	if !ok || src.svc.host.here.Router == nil {
 		return nil, nil //nolint:nilnil // its packets cannot wait
 	}
-	d, err := src.mover.Here.Router.Divert(addr, target)
+	d, err := src.svc.host.here.Router.Divert(addr, target)
 	if err != nil {
 		return nil, err
 	}

@@ -17,15 +17,13 @@ func TestASourceDoesNotLeaveWhileItsServiceCannotBeDisarmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	here := &resources.Host{Store: store}
-	reg := newRegistry(here)
-	defer reg.Close()
+	h := bareHost(t, here)
 	r := records.Record{Spec: workload.Spec{Name: "db"}, State: workload.Migrating, Migration: "m", Role: migration.Source}
 	r.Service.Service = supervisor.Service{Manager: "none", Name: "db"} // each call of this manager fails
 	if err := store.Put(r); err != nil {
 		t.Fatal(err)
 	}
-	mover := &Mover{Here: here, Registry: reg, Services: &managerController{Here: here, Registry: reg}}
-	src := &sourceTree{mover: mover, e: reg.Entry("db"), id: r.Migration, rec: r}
+	src := &sourceTree{svc: h.service("db"), id: r.Migration, rec: r}
 	for attempt := 1; attempt <= 2; attempt++ {
 		if err := src.Leave(t.Context(), migration.Dead); err == nil || !strings.Contains(err.Error(), "from being started again") {
 			t.Fatalf("attempt %d: %v", attempt, err)

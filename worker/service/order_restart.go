@@ -17,41 +17,41 @@ import (
 
 // StartAgain starts a workload whose tree has ended, at a new epoch. A start that fails is no error: the status has the
 // epoch, and the cause.
-func (ex *Executor) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
-	e, err := ex.Registry.Listed(name)
+func (h *Host) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	began := time.Now()
-	if err := e.WithLock(ctx, func() error { return ex.startAgainLocked(ctx, e, epoch) }); err != nil {
+	if err := svc.WithLock(ctx, func() error { return svc.startAgainLocked(ctx, epoch) }); err != nil {
 		return workload.Status{}, err
 	}
-	ex.Follower.Supervise(e)
-	return ex.Follower.AwaitSteady(ctx, e, nil, began), nil
+	svc.supervise()
+	return svc.awaitSteady(ctx, nil, began), nil
 }
 
-func (ex *Executor) startAgainLocked(ctx context.Context, e *Entry, epoch migration.Epoch) error {
-	r := e.Record()
+func (svc *Service) startAgainLocked(ctx context.Context, epoch migration.Epoch) error {
+	r := svc.Record()
 	if err := mayStartAgain(r, epoch); err != nil || r.Epoch == epoch {
 		return err
 	}
-	if err := resources.OutdatedOn(ex.Here).Reinstate(&r); err != nil {
+	if err := resources.OutdatedOn(svc.host.here).Reinstate(&r); err != nil {
 		return err
 	}
 	if r.Epoch = epoch; r.Alive() {
-		return ex.Here.Store.Put(r)
+		return svc.host.here.Store.Put(r)
 	}
-	if r.Uncleared && r.Boot == ex.Registry.Boot {
-		if err := ex.Follower.FreeResources(ctx, r); err != nil {
+	if r.Uncleared && r.Boot == svc.host.boot {
+		if err := svc.freeResources(ctx, r); err != nil {
 			return err
 		}
 	}
 	r.Migration, r.Role, r.Uncleared = "", "", false
-	if r.Apply(ex.Registry.Boot, restart.StartOrdered{}) == restart.StartCommand {
-		ex.Follower.StartCommandLocked(ctx, e, r)
+	if r.Apply(svc.host.boot, restart.StartOrdered{}) == restart.StartCommand {
+		svc.startCommandLocked(ctx, r)
 		return nil
 	}
-	return ex.Here.Store.Put(r)
+	return svc.host.here.Store.Put(r)
 }
 
 func mayStartAgain(r records.Record, epoch migration.Epoch) error {
@@ -73,9 +73,9 @@ func mayStartAgain(r records.Record, epoch migration.Epoch) error {
 
 // Restart ends a running tree as Stop does, and waits for the next one. An order that meets an equal one under way has its
 // result: it comes from a new leader, and a second signal would overtake the order in which systemd stops units.
-func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+func (h *Host) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
 	for {
-		flight := ex.restarts.DoChan(name+" "+grace.String(), func() (any, error) { return ex.restart(ctx, name, grace) })
+		flight := h.restarts.DoChan(name+" "+grace.String(), func() (any, error) { return h.restart(ctx, name, grace) })
 		select {
 		case <-ctx.Done():
 			return workload.Status{}, ctx.Err()
@@ -87,22 +87,22 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 	}
 }
 
-func (ex *Executor) restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
-	e, err := ex.Registry.Listed(name)
+func (h *Host) restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	was := e.Record()
+	was := svc.Record()
 	bound, err := was.Service.BoundUnits(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	began := time.Now()
-	if err := ex.endForRestart(ctx, e, nil, grace); err != nil {
+	if err := svc.endForRestart(ctx, nil, grace); err != nil {
 		return workload.Status{}, err
 	}
 	ctx = context.WithoutCancel(ctx)
-	st := ex.Follower.AwaitSteady(ctx, e, &was, began)
+	st := svc.awaitSteady(ctx, &was, began)
 	if st.State == workload.Running {
 		for _, unit := range bound { // systemd has stopped them with the service
 			err = errors.Join(err, supervisor.Systemd(unit).Start(ctx))
@@ -124,8 +124,8 @@ func runsWithoutManager(r records.Record) error {
 }
 
 // endForRestart ends a tree, and leaves it to the follower to start it again, with the spec next unless that is nil.
-func (ex *Executor) endForRestart(ctx context.Context, e *Entry, next *workload.Spec, grace time.Duration) error {
-	return ex.end(ctx, e, 0, grace, func(r *records.Record) error {
+func (svc *Service) endForRestart(ctx context.Context, next *workload.Spec, grace time.Duration) error {
+	return svc.endTree(ctx, 0, grace, func(r *records.Record) error {
 		r.Again, r.NextSpec = true, next
 		if err := mayRestart(*r); err != nil {
 			return err
@@ -136,11 +136,11 @@ func (ex *Executor) endForRestart(ctx context.Context, e *Entry, next *workload.
 			}
 			return r.Service.MayStartAgain(ctx)
 		}
-		following := r.Next(ex.Registry.Boot)
-		if err := kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, ex.Here, &following); err != nil {
+		following := r.Next(svc.host.boot)
+		if err := kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, svc.host.here, &following); err != nil {
 			return err
 		}
-		return ex.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now
+		return svc.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now
 	})
 }
 
@@ -151,7 +151,7 @@ func mayRestart(r records.Record) error {
 	return errs.New(errs.Conflict, "cannot restart service %s: it is %s", r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
 }
 
-// FinishRestart ends the tree of the record was, whose restart an earlier worker has begun.
-func (ex *Executor) FinishRestart(ctx context.Context, e *Entry, was records.Record) {
-	_ = ex.end(ctx, e, 0, 0, sameTree(was)) // it may have ended meanwhile
+// finishRestart ends the tree of the record was, whose restart an earlier worker has begun.
+func (svc *Service) finishRestart(ctx context.Context, was records.Record) {
+	_ = svc.endTree(ctx, 0, 0, sameTree(was)) // it may have ended meanwhile
 }

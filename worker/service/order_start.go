@@ -14,67 +14,67 @@ import (
 	"drover/worker/resources"
 )
 
-// Start starts or adopts spec's tree and returns when it runs, or has ended at once. Repeating it with the same spec
+// startOrAdopt starts or adopts spec's tree and returns when it runs, or has ended at once. Repeating it with the same spec
 // and epoch changes nothing. On an error nothing of it is left.
-func (ex *Executor) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
-	st, err := ex.start(ctx, spec.Unresolved(), epoch)
+func (h *Host) startOrAdopt(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+	st, err := h.start(ctx, spec.Unresolved(), epoch)
 	if err != nil {
 		return st, err
 	}
-	return ex.Follower.AfterGrace(ctx, ex.Registry.Entry(spec.Name), st), nil
+	return h.service(spec.Name).afterGrace(ctx, st), nil
 }
 
-func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
 	if err := spec.Validate(); err != nil {
 		return workload.Status{}, err
 	}
 	if _, _, err := accounts.NumericIDs(spec.User); err != nil && !accounts.IsNamed(spec.User) {
 		return workload.Status{}, err
 	}
-	e := ex.Registry.Entry(spec.Name)
-	unlock, err := e.Lock(ctx)
+	svc := h.service(spec.Name)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	defer unlock()
-	old := e.Record()
+	old := svc.Record()
 	if same, err := startable(old, spec, epoch); same || err != nil {
-		return e.Status(), err
+		return svc.Status(), err
 	}
 	if old.HasEnded() { // what it has left gives way to the new one
-		if err := ex.yield(ctx, &old, spec); err != nil {
+		if err := svc.yield(ctx, &old, spec); err != nil {
 			return workload.Status{}, err
 		}
 	}
-	if err := ex.Here.RetireRoot(old); err != nil {
+	if err := h.here.RetireRoot(old); err != nil {
 		return workload.Status{}, err
 	}
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
-		err := kinds.Driver(spec).Lifecycle.Attach(ctx, ex.Here, r, u)
+		err := kinds.Driver(spec).Lifecycle.Attach(ctx, h.here, r, u)
 		if s := old.Service; s.Name != "" && s.Service == r.Service.Service { // somebody has started it in spite of drover
 			r.Service.Disarmed, r.Service.Pinned = s.Disarmed, s.Pinned && old.Listed()
 			r.Service.Returns = s.Disarmed || s.Pinned
 		}
 		return err
 	}
-	if err := ex.Follower.ReplaceTreeLocked(ctx, e, old, records.Record{Spec: spec, Epoch: epoch, State: workload.Starting, Boot: ex.Registry.Boot}, begin); err != nil {
+	if err := svc.replaceTreeLocked(ctx, old, records.Record{Spec: spec, Epoch: epoch, State: workload.Starting, Boot: h.boot}, begin); err != nil {
 		return workload.Status{}, errs.New(errs.KindOf(err), "start service %s: %w", spec.Name, err)
 	}
-	ex.Follower.Supervise(e)
-	ex.Log.Info("workload started", "workload", spec.Name, "epoch", epoch, "pid", e.Record().Pid)
-	st := e.Status()
-	st.Notes = append(ex.Here.SharedWith(spec), e.Record().Notes...)
+	svc.supervise()
+	h.log.Info("workload started", "workload", spec.Name, "epoch", epoch, "pid", svc.Record().Pid)
+	st := svc.Status()
+	st.Notes = append(h.here.SharedWith(spec), svc.Record().Notes...)
 	return st, nil
 }
 
 // yield frees the address that the ended workload old still holds, before another of its name, with that spec, replaces
 // it.
-func (ex *Executor) yield(ctx context.Context, old *records.Record, spec workload.Spec) error {
-	if old.AddressKept != ex.Registry.Boot || old.Spec.Address == spec.Address {
+func (svc *Service) yield(ctx context.Context, old *records.Record, spec workload.Spec) error {
+	if old.AddressKept != svc.host.boot || old.Spec.Address == spec.Address {
 		return nil
 	}
 	old.AddressKept = ""
-	return errors.Join(ex.Here.Disconnect(ctx, old.Spec), ex.Here.Store.Put(*old))
+	return errors.Join(svc.host.here.Disconnect(ctx, old.Spec), svc.host.here.Store.Put(*old))
 }
 
 // startable checks that spec may be started over record r. same is true if this very start has already happened.

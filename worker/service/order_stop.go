@@ -23,18 +23,18 @@ import (
 //
 // The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
 // although the tree has ended.
-func (ex *Executor) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
+func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
 	if signal < 0 || signal > 64 {
 		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
 	}
-	e, err := ex.Registry.Listed(name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	if err = ex.end(ctx, e, unix.Signal(signal), grace, forGood); err == nil && e.Unsaved() {
-		err = e.WithLock(ctx, func() error { return e.CheckStaysDownLocked() })
+	if err = svc.endTree(ctx, unix.Signal(signal), grace, forGood); err == nil && svc.Unsaved() {
+		err = svc.WithLock(ctx, func() error { return svc.CheckStaysDownLocked() })
 	}
-	return e.Status(), err
+	return svc.Status(), err
 }
 
 // forGood is the argument prepare of end for a final stop: it cancels a restart that was ordered.
@@ -56,30 +56,30 @@ func sameTree(was records.Record) func(*records.Record) error {
 }
 
 // stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
-func (ex *Executor) stopEnded(ctx context.Context, r records.Record) error {
-	r.Apply(ex.Registry.Boot, restart.StopOrdered{Now: time.Now().UTC()})
-	return ex.Services.RetireLocked(ctx, &r, records.ByOrder)
+func (svc *Service) stopEnded(ctx context.Context, r records.Record) error {
+	r.Apply(svc.host.boot, restart.StopOrdered{Now: time.Now().UTC()})
+	return svc.retireLocked(ctx, &r, records.ByOrder)
 }
 
-// Remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
+// remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
 // and on no host that it has left. An unknown name is errs.NotFound.
-func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
-	e, err := ex.Registry.Listed(name)
+func (h *Host) remove(ctx context.Context, name string, force bool) error {
+	svc, err := h.listed(name)
 	if err != nil {
-		ex.dropFailedLog(name) // a restore that has failed leaves nothing else
+		h.dropFailedLog(name) // a restore that has failed leaves nothing else
 		return err
 	}
-	if force && (e.Record().Alive() || !e.Unsaved()) { // on a full disk, removing its output frees space for its record
-		if err := ex.end(ctx, e, unix.SIGKILL, time.Millisecond, forGood); err != nil {
+	if force && (svc.Record().Alive() || !svc.Unsaved()) { // on a full disk, removing its output frees space for its record
+		if err := svc.endTree(ctx, unix.SIGKILL, time.Millisecond, forGood); err != nil {
 			return err
 		}
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := r.MayChange("remove"); err != nil {
 		return err
 	}
@@ -88,80 +88,81 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 			WithNext("%s; or remove it with --force", r.State.HowToStop(name))
 	}
 	r.Service.MarkReturn()
-	if err := ex.Here.DropRootsAside(name); err != nil {
+	if err := h.here.DropRootsAside(name); err != nil {
 		return err
 	}
-	if err := ex.Follower.Forget(ctx, e, r, resources.DropOutput); err != nil {
+	if err := svc.forget(ctx, r, resources.DropOutput); err != nil {
 		return err
 	}
-	ex.dropFailedLog(name)
-	if err := ex.Services.RearmLocked(ctx, e); err != nil {
-		ex.Follower.Supervise(e)
+	h.dropFailedLog(name)
+	if err := svc.rearmLocked(ctx); err != nil {
+		svc.supervise()
 	}
 	return nil
 }
 
 // dropFailedLog removes the log that CRIU wrote in the workload's last failed restore.
-func (ex *Executor) dropFailedLog(name string) {
+func (h *Host) dropFailedLog(name string) {
 	if filepath.Base(name) == name {
-		_ = os.Remove(ex.Here.FailedLog(name))               // most have none
-		_ = os.Remove(filepath.Dir(ex.Here.FailedLog(name))) // unless others have one
+		_ = os.Remove(h.here.FailedLog(name))               // most have none
+		_ = os.Remove(filepath.Dir(h.here.FailedLog(name))) // unless others have one
 	}
 }
 
 // Continue resumes a stopped tree. epoch is the one at which the cluster's record names this host as the owner. A tree
 // that a migration left fenced continues only at a newer epoch.
-func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
-	e, err := ex.Registry.Listed(name)
+func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	defer h.servers.Update() // its clients may reach it again
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := mayContinue(r, epoch); err != nil {
-		return e.Status(), err
+		return svc.Status(), err
 	}
-	if err := resources.OutdatedOn(ex.Here).Reinstate(&r); err != nil {
-		return e.Status(), err
+	if err := resources.OutdatedOn(h.here).Reinstate(&r); err != nil {
+		return svc.Status(), err
 	}
 	group := cgroup.Group(r.Place.Cgroup)
 	if r.State == workload.Fenced && !r.Spec.HasOwnNetwork() { // it has given its address up
-		if err := ex.Here.Address(r.Spec).Attach(ctx, true); err != nil {
-			return e.Status(), err
+		if err := h.here.Address(r.Spec).Attach(ctx, true); err != nil {
+			return svc.Status(), err
 		}
 	}
-	if err := ex.resume(ctx, r); err != nil {
-		return e.Status(), errs.New(errs.KindOf(err), "continue service %s: %w", name, err)
+	if err := svc.resume(ctx, r); err != nil {
+		return svc.Status(), errs.New(errs.KindOf(err), "continue service %s: %w", name, err)
 	}
-	if err := ex.Here.Address(r.Spec).Publish(ctx); err != nil {
-		return e.Status(), err
+	if err := h.here.Address(r.Spec).Publish(ctx); err != nil {
+		return svc.Status(), err
 	}
 	if err := group.Thaw(ctx); err != nil {
-		return e.Status(), err
+		return svc.Status(), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
 	r.Kept, r.Expected = nil, records.Expected{}
 	r.StopPending = false // the operator has found that it still serves after it was told to stop
 	r.Service.MarkReturn()
-	if err := ex.Here.Store.Put(r); err != nil {
-		return e.Status(), err
+	if err := h.here.Store.Put(r); err != nil {
+		return svc.Status(), err
 	}
-	ex.Follower.Supervise(e)
-	return e.Status(), nil
+	svc.supervise()
+	return svc.Status(), nil
 }
 
 // resume undoes what has stopped r's tree.
-func (ex *Executor) resume(ctx context.Context, r records.Record) error {
+func (svc *Service) resume(ctx context.Context, r records.Record) error {
 	if r.Kept != nil {
-		if err := ex.Dumper.ResumeKept(ctx, r); err != nil {
+		if err := svc.resumeKept(ctx, r); err != nil {
 			return err
 		}
 	}
-	return ex.Here.Keeper(r.Spec.Name).Continue(ctx, r.Tree(), r.KeepStopped)
+	return svc.host.here.Keeper(r.Spec.Name).Continue(ctx, r.Tree(), r.KeepStopped)
 }
 
 func mayContinue(r records.Record, epoch migration.Epoch) error {

@@ -14,11 +14,11 @@ import (
 // Logs copies what a workload's command has written to w: the last lines of each stream or all of it, and with Follow
 // what it writes from then on, until ctx is done or the tree has ended.
 func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
-	e, err := h.registry.Listed(name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return err
 	}
-	exit, r := e.Exited(), e.Record()
+	exit, r := svc.Exited(), svc.Record()
 	if !r.Alive() {
 		exit = nil
 	}
@@ -34,7 +34,6 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 
 // tendOutput periodically records and trims the output of running trees, until ctx ends.
 func (h *Host) tendOutput(ctx context.Context) {
-	var tenders Table[output.Tender]
 	tick := time.NewTicker(output.TendEvery)
 	defer tick.Stop()
 	for {
@@ -44,7 +43,7 @@ func (h *Host) tendOutput(ctx context.Context) {
 		case now := <-tick.C:
 			for _, r := range h.here.Store.All() {
 				if name := r.Spec.Name; r.Spec.Traits().OwnOutput && r.State == workload.Running {
-					tenders.Of(h.registry.Entry(name)).Tend(h.here.Store.Output(name), h.cfg.OutputLimit, now, h.here.Log.With("workload", name))
+					h.service(name).outputTender.Tend(h.here.Store.Output(name), h.cfg.OutputLimit, now, h.here.Log.With("workload", name))
 				}
 			}
 		}

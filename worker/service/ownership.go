@@ -3,13 +3,11 @@ package service
 import (
 	"context"
 	"errors"
-	"log/slog"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/driver/kinds"
-	"drover/worker/execs"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/tree/cgroup"
@@ -21,17 +19,6 @@ import (
 // copy. Such a tree is fenced: it is frozen and loses its address, but is killed only on request. Start with
 // Fencer.Superseded.
 
-// Fencer acts on the news that a workload is no longer this host's.
-type Fencer struct {
-	Here     *resources.Host
-	Log      *slog.Logger
-	Registry *Registry
-	Services *managerController
-	Follower *Follower
-	Execs    *execs.Set
-	Dumper   *Dumper
-}
-
 // errSuperseded is the reason for ending the commands of a tree that is fenced.
 var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service lives on another host by now")
 
@@ -39,34 +26,34 @@ var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service 
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
 // migration's source is abandoned. A tree at epoch or later is left alone. The copy
 // is marked as outlived, so that managerController.GuardData moves its volumes out of their paths.
-func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
-	e, err := fe.Registry.Listed(name)
+func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
+	svc, err := h.listed(name)
 	if err != nil {
 		return err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
-		if err := fe.Services.RetireLocked(ctx, &r, records.Relinquished); err != nil {
+		if err := svc.retireLocked(ctx, &r, records.Relinquished); err != nil {
 			return err
 		}
-		if r = e.Record(); !r.Outlived {
+		if r = svc.Record(); !r.Outlived {
 			r.Outlived = true
-			e.KeepLocked(r)
+			svc.KeepLocked(r)
 		}
 		return nil
 	}
 	if r.Epoch < epoch && r.IsSource() {
-		return fe.abandonLocked(ctx, e, r)
+		return svc.abandonLocked(ctx, r)
 	}
 	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
 		return nil
 	}
-	fe.Execs.Kill(name, errSuperseded)
+	h.execs.Kill(name, errSuperseded)
 	group := cgroup.Group(r.Place.Cgroup)
 	if r.State == workload.Running {
 		r.KeepStopped = resources.StoppedIn(r.Pids())
@@ -74,30 +61,31 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	if err := group.Freeze(ctx); err != nil {
 		return err
 	}
-	if err := fe.Here.Address(r.Spec).Withdraw(ctx); err != nil { // the next heartbeat's reply repeats the order
-		return errors.Join(err, fe.Services.DisarmLocked(ctx, &r, false))
+	if err := h.here.Address(r.Spec).Withdraw(ctx); err != nil { // the next heartbeat's reply repeats the order
+		return errors.Join(err, svc.disarmLocked(ctx, &r, false))
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
 	r.Outlived = true
-	e.KeepLocked(r)
-	fe.Log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
+	svc.KeepLocked(r)
+	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	return fe.Services.DisarmFencedLocked(ctx, e)
+	return svc.disarmFencedLocked(ctx)
 }
 
 // Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host.
 // It refuses if the workload runs again, or its manager is starting it.
-func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
-	e, err := fe.Registry.Listed(name)
+func (h *Host) Relinquish(ctx context.Context, name string) error {
+	defer h.attached.Update(ctx, name)
+	svc, err := h.listed(name)
 	if err != nil {
 		return err
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	switch {
 	case r.HasEnded():
 	case r.State == workload.Running, r.State == workload.Stopped:
@@ -107,46 +95,46 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 		return nil
 	}
 	now := r
-	kinds.Driver(r.Spec).Guard.Renew(ctx, fe.Here, &now)
+	kinds.Driver(r.Spec).Guard.Renew(ctx, h.here, &now)
 	if err := checkNotRunning(ctx, now); err != nil {
 		return err
 	}
-	return fe.Services.RetireLocked(ctx, &r, records.Relinquished)
+	return svc.retireLocked(ctx, &r, records.Relinquished)
 }
 
 // Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for
 // an order in progress. If the order was carried out, that stands and the status has its epoch. Otherwise it will be
 // rejected as outdated.
-func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
 	if err := workload.ValidName("service", name); err != nil {
 		return workload.Status{}, err
 	}
-	e := fe.Registry.Entry(name)
-	unlock, err := e.Lock(ctx)
+	svc := h.service(name)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	switch {
 	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
 	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped):
 		// it has restarted by itself, which counts as carried out
 		r.Epoch = epoch
-		if err := fe.Here.Store.Put(r); err != nil {
+		if err := h.here.Store.Put(r); err != nil {
 			return workload.Status{}, err
 		}
 	case r.State == records.Reserved, r.Alive() && r.State != workload.Fenced: // no other tree is started beside it
 	default:
-		if r.Armed(fe.Registry.Boot) && r.Epoch+1 < epoch { // another host may have owned it in between, so its files may be old
-			if err := fe.Services.RetireLocked(ctx, &r, records.Relinquished); err != nil {
+		if r.Armed(h.boot) && r.Epoch+1 < epoch { // another host may have owned it in between, so its files may be old
+			if err := svc.retireLocked(ctx, &r, records.Relinquished); err != nil {
 				return workload.Status{}, err
 			}
 		}
 		r.Raise(epoch + 1)
-		if err := fe.Here.Store.Put(r); err != nil {
+		if err := h.here.Store.Put(r); err != nil {
 			return workload.Status{}, err
 		}
 	}
-	return e.Status(), nil
+	return svc.Status(), nil
 }

@@ -20,45 +20,45 @@ import (
 
 // abandonLocked fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds e's
 // lock.
-func (fe *Fencer) abandonLocked(ctx context.Context, e *Entry, r records.Record) error {
+func (svc *Service) abandonLocked(ctx context.Context, r records.Record) error {
 	if r.IsAbandoned() {
 		return nil
 	}
-	if err := fe.Here.Address(r.Spec).Fence(ctx); err != nil {
+	if err := svc.host.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(kinds.Driver(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)); err != nil {
+	if err := errors.Join(kinds.Driver(r.Spec).Guard.Relinquish(r), svc.disarmLocked(ctx, &r, false)); err != nil {
 		return err
 	}
-	fe.Log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.Name, "migration", r.Migration)
+	svc.host.log.Error("a migration's source was abandoned: its workload has moved on", "workload", svc.Name, "migration", r.Migration)
 	r.Before = workload.Fenced
 	r.Outlived = true
-	return fe.Here.Store.Put(r)
+	return svc.host.here.Store.Put(r)
 }
 
 // killAbandoned kills a source tree whose workload has moved on to epoch, and waits until its session has ended.
-func (fe *Fencer) killAbandoned(ctx context.Context, e *Entry, epoch migration.Epoch) error {
-	unlock, err := e.Lock(ctx)
+func (svc *Service) killAbandoned(ctx context.Context, epoch migration.Epoch) error {
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	r := e.Record()
+	r := svc.Record()
 	if !r.IsSource() || r.Epoch >= epoch {
 		unlock()
 		return nil
 	}
-	if err = fe.abandonLocked(ctx, e, r); err == nil {
+	if err = svc.abandonLocked(ctx, r); err == nil {
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx)
 	}
 	unlock()
-	for limit := time.After(resources.EndTime); err == nil && e.Record().IsSource(); {
+	for limit := time.After(resources.EndTime); err == nil && svc.Record().IsSource(); {
 		select { // there is no event to wait for
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-limit:
 			return errs.New(errs.Timeout, "the copy of service %s was killed, but migration %s has not ended here yet",
-				e.Name, r.Migration).WithNext("repeat the command")
+				svc.Name, r.Migration).WithNext("repeat the command")
 		}
 	}
 	return err

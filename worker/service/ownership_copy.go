@@ -15,27 +15,27 @@ import (
 // RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one, or
 // one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless keepFiles is set. It
 // fails with errs.Conflict if this is the current copy, and with errs.NotFound if there is none.
-func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
-	e, err := fe.Registry.Listed(name)
+func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
+	svc, err := h.listed(name)
 	if err != nil {
 		return err
 	}
-	if err := fe.killAbandoned(ctx, e, epoch); err != nil {
+	if err := svc.killAbandoned(ctx, epoch); err != nil {
 		return err
 	}
-	exit, err := fe.killCopy(ctx, e, epoch)
+	exit, err := svc.killCopy(ctx, epoch)
 	if err != nil {
 		return err
 	}
 	if exit != nil && !closedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "the copy of service %s has not ended after SIGKILL", name)
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := isCopy(r, epoch); err != nil {
 		return err
 	}
@@ -47,31 +47,31 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 	}
 	if keepFiles {
 		r.Epoch = epoch
-		return fe.Follower.ForgetSuperseded(ctx, e, r)
+		return svc.forgetSuperseded(ctx, r)
 	}
 	// The files return to their paths, from where they leave as after a move. Those whose paths are taken stay as they are.
-	if err := resources.OutdatedOn(fe.Here).Reinstate(&r); err != nil && errs.KindOf(err) != errs.Conflict {
+	if err := resources.OutdatedOn(h.here).Reinstate(&r); err != nil && errs.KindOf(err) != errs.Conflict {
 		return err
 	}
 	r.Epoch = epoch
-	return fe.Follower.Forget(ctx, e, r, resources.MoveAway)
+	return svc.forget(ctx, r, resources.MoveAway)
 }
 
 // killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
-func (fe *Fencer) killCopy(ctx context.Context, e *Entry, epoch migration.Epoch) (exit <-chan struct{}, err error) {
-	unlock, err := e.Lock(ctx)
+func (svc *Service) killCopy(ctx context.Context, epoch migration.Epoch) (exit <-chan struct{}, err error) {
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	r := e.Record()
+	r := svc.Record()
 	if err := isCopy(r, epoch); err != nil || !r.Alive() {
 		return nil, err
 	}
 	if r.Kept != nil {
-		return e.Exited(), fe.Dumper.EndKept(ctx, r)
+		return svc.Exited(), svc.endKept(ctx, r)
 	}
-	return e.Exited(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
+	return svc.Exited(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 
 // isCopy checks that r is only a leftover of a workload that another host owns at epoch.

@@ -6,24 +6,46 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"drover/internal/errs"
 	"drover/worker/files/programs"
+	"drover/worker/output"
 	"drover/worker/records"
 	"drover/worker/tree/cgroup"
 	"drover/worker/tree/settings"
 )
 
-// Entry is one workload of this host. It lasts as long as the worker, across the workload's process trees.
-type Entry struct {
+// retryEvery is the pause between the attempts of a background task that must succeed in the end.
+const retryEvery = time.Second
+
+// Service is one workload of this host. It has the lock that serialises all changes, and through its record the tree and
+// the resources. It lasts as long as the worker, across the workload's trees.
+//
+// A method whose name ends in Locked needs the lock. One that takes a record works on that copy, so that a caller can
+// change the record in several steps and save it once.
+type Service struct {
 	Name string
+
 	// Filling says that the tree was restored lazily, and still lacks some of its memory.
 	Filling atomic.Bool
 	// MayBeArmed says that the record has the service as disarmed, and its manager has yet to confirm that to this worker.
 	MayBeArmed atomic.Bool
 
-	reg     *Registry
+	host    *Host
 	lock    chan struct{} // has an element while somebody changes the workload or its record
 	unsaved atomic.Bool   // see KeepLocked
+
+	// The life of its trees.
+	endOrders    atomic.Int64 // counts the orders to end its tree
+	wakeups      atomic.Int64 // calls of awaitNext since its task began; 0 if none runs
+	keeperQuits  atomic.Bool  // the keeper was told to quit, so its end deserves no warning
+	testedKeeper atomic.Value // see mayHideFilter
+	outputTender output.Tender
+
+	// Its restore points.
+	treeLock   *semaphore.Weighted // inspections of the tree share it, and a dump has it alone; see lockTree
+	heldOutput heldOutput
 
 	mu           sync.Mutex // guards the next three fields
 	exited       chan struct{}
@@ -36,19 +58,23 @@ type Entry struct {
 	stale  programs.StaleGauge
 }
 
+func newService(h *Host, name string) *Service {
+	return &Service{Name: name, host: h, lock: make(chan struct{}, 1), treeLock: semaphore.NewWeighted(allReaders)}
+}
+
 // Lock acquires the right to change the workload and its record. It fails if ctx ends first.
-func (e *Entry) Lock(ctx context.Context) (unlock func(), err error) {
+func (svc *Service) Lock(ctx context.Context) (unlock func(), err error) {
 	select {
-	case e.lock <- struct{}{}:
-		return func() { <-e.lock }, nil
+	case svc.lock <- struct{}{}:
+		return func() { <-svc.lock }, nil
 	case <-ctx.Done():
-		return nil, errs.New(errs.KindOf(ctx.Err()), "service %s is busy: %w", e.Name, ctx.Err())
+		return nil, errs.New(errs.KindOf(ctx.Err()), "service %s is busy: %w", svc.Name, ctx.Err())
 	}
 }
 
 // WithLock calls f under the workload's lock.
-func (e *Entry) WithLock(ctx context.Context, f func() error) error {
-	unlock, err := e.Lock(ctx)
+func (svc *Service) WithLock(ctx context.Context, f func() error) error {
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,33 +83,33 @@ func (e *Entry) WithLock(ctx context.Context, f func() error) error {
 }
 
 // Record returns a copy of the workload's record.
-func (e *Entry) Record() records.Record { return e.reg.here.Store.Get(e.Name) }
+func (svc *Service) Record() records.Record { return svc.host.here.Store.Get(svc.Name) }
 
 // NewTree notes that the workload has a new process tree. The caller closes the channel once it has recorded that
 // tree's exit.
-func (e *Entry) NewTree() chan struct{} {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.exited = make(chan struct{})
-	return e.exited
+func (svc *Service) NewTree() chan struct{} {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	svc.exited = make(chan struct{})
+	return svc.exited
 }
 
 // Exited returns a channel that is closed once the exit of the latest tree is recorded. It is nil before NewTree.
-func (e *Entry) Exited() <-chan struct{} {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.exited
+func (svc *Service) Exited() <-chan struct{} {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	return svc.exited
 }
 
 // SetTrouble sets the ongoing problem shown in the workload's status. "" clears it.
-func (e *Entry) SetTrouble(what string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (svc *Service) SetTrouble(what string) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
 	switch {
 	case what == "":
-		e.troubleSince = time.Time{}
-	case e.trouble == "":
-		e.troubleSince = time.Now().UTC()
+		svc.troubleSince = time.Time{}
+	case svc.trouble == "":
+		svc.troubleSince = time.Now().UTC()
 	}
-	e.trouble = what
+	svc.trouble = what
 }

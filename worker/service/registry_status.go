@@ -2,11 +2,13 @@ package service
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/proc"
+	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/driver/kinds"
 	"drover/worker/files/programs"
@@ -14,39 +16,53 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// List returns the status of every workload on this host, sorted by name.
-func (reg *Registry) List() []workload.Status {
+// Workloads returns the status of every workload on this host, sorted by name.
+func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 	all := []workload.Status{}
-	for _, r := range reg.here.Store.All() {
-		if r.Listed() {
-			all = append(all, reg.Entry(r.Spec.Name).Status())
+	for _, r := range h.here.Store.All() {
+		if !r.Listed() {
+			continue
 		}
+		st := h.service(r.Spec.Name).fullStatus()
+		st.Jobs = h.attached.Jobs(st.Name)
+		all = append(all, st)
 	}
-	return all
+	return all, nil
 }
 
 // Get returns the status of one workload.
-func (reg *Registry) Get(name string) (workload.Status, error) {
-	e, err := reg.Listed(name)
+func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	return e.Status(), nil
+	return svc.fullStatus(), nil
 }
 
+// fullStatus adds to Status what the firewall and the compose project say.
+func (svc *Service) fullStatus() workload.Status {
+	st := svc.Status()
+	st.Closed = svc.host.access.Closed(svc.Name)
+	svc.host.projects.Describe(st)
+	return st
+}
+
+// TreeEpoch returns the [records.Record.TreeEpoch] of a workload.
+func (h *Host) TreeEpoch(name string) migration.Epoch { return h.here.Store.Get(name).TreeEpoch() }
+
 // Status combines the record with current data from /proc.
-func (e *Entry) Status() workload.Status {
-	r := e.Record()
-	e.mu.Lock()
-	trouble, troubleSince := e.trouble, e.troubleSince
-	e.mu.Unlock()
+func (svc *Service) Status() workload.Status {
+	r := svc.Record()
+	svc.mu.Lock()
+	trouble, troubleSince := svc.trouble, svc.troubleSince
+	svc.mu.Unlock()
 	s := workload.Status{
-		Name: e.Name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
+		Name: svc.Name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
 		Started: cmp.Or(r.Began, r.Started),
 	}
 	unsaved := ""
-	if _, is := e.reg.here.Store.Unsaved(e.Name); is {
-		unsaved = "its state cannot be saved in " + e.reg.here.Store.Dir() + ": see whether that disk is full"
+	if _, is := svc.host.here.Store.Unsaved(svc.Name); is {
+		unsaved = "its state cannot be saved in " + svc.host.here.Store.Dir() + ": see whether that disk is full"
 	}
 	s.Root = r.Place.Root
 	if r.Kept != nil {
@@ -60,7 +76,7 @@ func (e *Entry) Status() workload.Status {
 	}
 	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, troubleSince
 	if !r.Alive() {
-		if s.Migration, s.Restartable, s.AsksToStart = "", e.mayStart(r), r.Asks; r.End != nil {
+		if s.Migration, s.Restartable, s.AsksToStart = "", svc.mayStart(r), r.Asks; r.End != nil {
 			end := *r.End
 			end.Armed, s.End = s.Restartable, &end
 		}
@@ -71,8 +87,8 @@ func (e *Entry) Status() workload.Status {
 		return s
 	}
 	s.Trouble = cmp.Or(s.Trouble, unsaved, halfStopped(r))
-	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && e.reg.here.Router != nil {
-		s.Trouble = e.reg.here.Router.Trouble(e.Name)
+	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && svc.host.here.Router != nil {
+		s.Trouble = svc.host.here.Router.Trouble(svc.Name)
 	}
 	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
 	if r.Spec.Traits().MayBeService {
@@ -81,7 +97,7 @@ func (e *Entry) Status() workload.Status {
 	if r.State == workload.Stopped {
 		s.KeepStopped = r.KeepStopped
 	}
-	s.OutputHeld, s.Filling = r.OutputHeld, e.Filling.Load()
+	s.OutputHeld, s.Filling = r.OutputHeld, svc.Filling.Load()
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
 	var pids []int
@@ -90,7 +106,7 @@ func (e *Entry) Status() workload.Status {
 		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
 		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
 	}
-	s.CPU = e.cpu.Percent(groups, r.Started, time.Now())
+	s.CPU = svc.cpu.Percent(groups, r.Started, time.Now())
 	for _, pid := range pids {
 		if p, err := proc.Stat(pid); err == nil {
 			s.Processes++
@@ -98,9 +114,9 @@ func (e *Entry) Status() workload.Status {
 			resident += p.RSS
 		}
 	}
-	m := e.memory.Read(pids, resident, r.State == workload.Running || r.State == workload.Stopped)
+	m := svc.memory.Read(pids, resident, r.State == workload.Running || r.State == workload.Stopped)
 	s.RSS, s.Apart = m.Distinct, m.Apart
-	s.Stale = e.stale.Read(programsOf(r, pids), r.Started, r.State == workload.Running || r.State == workload.Stopped)
+	s.Stale = svc.stale.Read(programsOf(r, pids), r.Started, r.State == workload.Running || r.State == workload.Stopped)
 	if s.State != workload.Migrating && s.State != workload.HeldState && r.Role != "" {
 		s.Migration = ""
 	}
@@ -108,14 +124,14 @@ func (e *Entry) Status() workload.Status {
 }
 
 // Brief returns what is recorded of a workload, zero if it is not here. Unlike Get it reads nothing of the tree.
-func (reg *Registry) Brief(name string) workload.Status {
-	e, err := reg.Listed(name)
+func (h *Host) Brief(name string) workload.Status {
+	svc, err := h.listed(name)
 	if err != nil {
 		return workload.Status{}
 	}
-	filling := e.Filling.Load() // first: it is cleared after the tree's end is recorded
-	r := e.Record()
-	again := r.Armed(reg.Boot) || r.IsSource() && r.Cold != nil // a rollback starts another tree, which needs the lease
+	filling := svc.Filling.Load() // first: it is cleared after the tree's end is recorded
+	r := svc.Record()
+	again := r.Armed(h.boot) || r.IsSource() && r.Cold != nil // a rollback starts another tree, which needs the lease
 	return workload.Status{
 		Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: again,
 		End: r.End, Filling: filling,
@@ -144,15 +160,15 @@ func programsOf(r records.Record, pids []int) programs.Tree {
 }
 
 // Stale returns, for each workload, the programs and libraries that it still runs although they were replaced on disk.
-func (reg *Registry) Stale() map[string][]string {
+func (h *Host) Stale(context.Context) (map[string][]string, error) {
 	all := map[string][]string{}
-	for _, r := range reg.here.Store.All() {
+	for _, r := range h.here.Store.All() {
 		if !r.Alive() || r.State == workload.Fenced || r.State == workload.Starting {
 			continue
 		}
-		if files := reg.Entry(r.Spec.Name).stale.Measure(programsOf(r, r.Pids()), r.Started); len(files) > 0 {
+		if files := h.service(r.Spec.Name).stale.Measure(programsOf(r, r.Pids()), r.Started); len(files) > 0 {
 			all[r.Spec.Name] = files
 		}
 	}
-	return all
+	return all, nil
 }

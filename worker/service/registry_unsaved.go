@@ -7,58 +7,58 @@ import (
 )
 
 // KeepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then
-// the host promises nothing that rests on r: see mayStart. The caller holds e's lock.
-func (e *Entry) KeepLocked(r records.Record) {
-	err := e.reg.here.Store.Keep(r)
-	if err == nil || e.unsaved.Swap(true) {
+// the host promises nothing that rests on r: see mayStart. The caller holds the lock.
+func (svc *Service) KeepLocked(r records.Record) {
+	err := svc.host.here.Store.Keep(r)
+	if err == nil || svc.unsaved.Swap(true) {
 		return
 	}
-	e.reg.here.Log.Error("a workload's state could not be saved; retrying", "workload", e.Name, "error", err)
-	e.reg.Go(func() {
-		for saved := false; !saved && wait.Sleep(e.reg.Context(), retryEvery); { // there is no event to wait for
-			_ = e.WithLock(e.reg.Context(), func() error {
-				saved = e.saveLocked() == nil
-				e.unsaved.Store(!saved)
+	svc.host.here.Log.Error("a workload's state could not be saved; retrying", "workload", svc.Name, "error", err)
+	svc.host.inBackground(func() {
+		for saved := false; !saved && wait.Sleep(svc.host.ctx, retryEvery); { // there is no event to wait for
+			_ = svc.WithLock(svc.host.ctx, func() error {
+				saved = svc.saveLocked() == nil
+				svc.unsaved.Store(!saved)
 				return nil
 			})
 		}
 	})
 }
 
-// saveLocked returns nil once e's record is on the disk. The caller holds e's lock.
-func (e *Entry) saveLocked() error {
-	if _, is := e.reg.here.Store.Unsaved(e.Name); !is {
+// saveLocked returns nil once e's record is on the disk. The caller holds the lock.
+func (svc *Service) saveLocked() error {
+	if _, is := svc.host.here.Store.Unsaved(svc.Name); !is {
 		return nil
 	}
-	return e.reg.here.Store.Put(e.Record())
+	return svc.host.here.Store.Put(svc.Record())
 }
 
 // mayStart reports whether this worker, or the next one, may start r's ended workload without a new epoch.
-func (e *Entry) mayStart(r records.Record) bool {
-	onDisk, unsaved := e.reg.here.Store.Unsaved(e.Name)
-	return r.Armed(e.reg.Boot) || e.isUnconfirmed(r) || unsaved && onDisk.MayStart(e.reg.Boot)
+func (svc *Service) mayStart(r records.Record) bool {
+	onDisk, unsaved := svc.host.here.Store.Unsaved(svc.Name)
+	return r.Armed(svc.host.boot) || svc.isUnconfirmed(r) || unsaved && onDisk.MayStart(svc.host.boot)
 }
 
 // isUnconfirmed reports whether only a disarming that MayBeArmed doubts keeps r's service from starting.
-func (e *Entry) isUnconfirmed(r records.Record) bool {
+func (svc *Service) isUnconfirmed(r records.Record) bool {
 	r.Service.MarkReturn()
-	return e.MayBeArmed.Load() && r.Armed(e.reg.Boot)
+	return svc.MayBeArmed.Load() && r.Armed(svc.host.boot)
 }
 
 // CheckStaysDownLocked fails while its manager or the next worker might start a workload that this one has stopped. The
-// caller holds e's lock.
-func (e *Entry) CheckStaysDownLocked() error {
-	if r := e.Record(); e.isUnconfirmed(r) {
-		return errs.New(errs.Failed, "service %s has ended, but may start again until %s answers on its host", e.Name, r.Service.Manager).
-			WithNext("repeat the command when it does; drover show %s has its error", e.Name)
+// caller holds the lock.
+func (svc *Service) CheckStaysDownLocked() error {
+	if r := svc.Record(); svc.isUnconfirmed(r) {
+		return errs.New(errs.Failed, "service %s has ended, but may start again until %s answers on its host", svc.Name, r.Service.Manager).
+			WithNext("repeat the command when it does; drover show %s has its error", svc.Name)
 	}
-	err := e.saveLocked()
-	if onDisk, _ := e.reg.here.Store.Unsaved(e.Name); err == nil || !onDisk.MayStart(e.reg.Boot) {
+	err := svc.saveLocked()
+	if onDisk, _ := svc.host.here.Store.Unsaved(svc.Name); err == nil || !onDisk.MayStart(svc.host.boot) {
 		return nil
 	}
-	return errs.New(errs.Failed, "service %s has ended, but may start again until its host has saved that: %w", e.Name, err).
-		WithNext("make room in %s on that host, and repeat the command", e.reg.here.Store.Dir())
+	return errs.New(errs.Failed, "service %s has ended, but may start again until its host has saved that: %w", svc.Name, err).
+		WithNext("make room in %s on that host, and repeat the command", svc.host.here.Store.Dir())
 }
 
 // Unsaved reports whether KeepLocked is still trying to save the record.
-func (e *Entry) Unsaved() bool { return e.unsaved.Load() }
+func (svc *Service) Unsaved() bool { return svc.unsaved.Load() }

@@ -61,7 +61,7 @@ func (h *Host) Rehearse(ctx context.Context, req workerapi.RehearsalRequest) (al
 	if len(re.units) == 0 {
 		return all, nil
 	}
-	results, err := h.boot(ctx, re, cgroup.For(h.here.Mount, id))
+	results, err := h.runRehearsal(ctx, re, cgroup.For(h.here.Mount, id))
 	for i, r := range results {
 		all[re.of[i]] = r
 	}
@@ -108,8 +108,8 @@ func (h *Host) addMember(ctx context.Context, re *rehearsal, index int, member w
 	return none, err
 }
 
-// boot starts a rehearsal's units in a Machine, and ends that.
-func (h *Host) boot(ctx context.Context, re rehearsal, group cgroup.Group) (all []workerapi.Rehearsal, err error) {
+// runRehearsal starts a rehearsal's units in a Machine, and ends that.
+func (h *Host) runRehearsal(ctx context.Context, re rehearsal, group cgroup.Group) (all []workerapi.Rehearsal, err error) {
 	if re.layout.Mounted, err = h.here.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts}); err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (h *Host) SendFiles(ctx context.Context, name string, send func([]byte) err
 		return err
 	}
 	out := bufio.NewWriterSize(pieces(send), pieceSize)
-	return cmp.Or(h.capturer.SendFiles(ctx, name, ports, out), out.Flush())
+	return cmp.Or(h.sendFiles(ctx, name, ports, out), out.Flush())
 }
 
 // pieces is a writer that sends at most pieceSize bytes at a time.

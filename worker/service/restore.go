@@ -3,22 +3,17 @@ package service
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 
-	"drover/engine"
 	"drover/internal/crypto/keyring"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/attached"
 	"drover/worker/barrier"
 	"drover/worker/driver/container/manager"
 	"drover/worker/driver/kinds"
 	"drover/worker/files/local"
-	"drover/worker/network/firewall"
-	"drover/worker/network/servers"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/snapshot"
@@ -28,38 +23,16 @@ import (
 // It keeps the workload's record and service in step; worker/snapshot reads the data. Start with
 // Restorer.RestoreAs.
 
-// Restorer restores workloads on this host.
-type Restorer struct {
-	Here     *resources.Host
-	Log      *slog.Logger
-	Registry *Registry
-	Services *managerController
-	Follower *Follower
-	Attached *attached.Controller
-	Servers  *servers.Book
-	Access   *firewall.Book
-	Local    *local.Controller
-	// ForDrill gets the local files instead of Local. It is nil except in a drill.
-	ForDrill func(context.Context, local.Stored) error
-	// IsTrial makes each restore a trial, which ends with snapshot.ErrTried at best.
-	IsTrial bool
-
-	// Features returns what this host's CRIU can do.
-	Features func(context.Context) engine.Features
-	// RestoresLazily reports whether this host's CRIU can let a tree run before all of its memory is there.
-	RestoresLazily func(context.Context) bool
-}
-
 // Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
 // aside.
-func (rs *Restorer) Restore(
+func (h *Host) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (workload.Status, error) {
-	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error { return m.IsOf(name, "checkpoint "+dir) })
+	return h.restoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error { return m.IsOf(name, "checkpoint "+dir) })
 }
 
-// RestoreAs is Restore with a hook, as, that checks or changes the manifest.
-func (rs *Restorer) RestoreAs(
+// restoreAs is Restore with a hook, as, that checks or changes the manifest.
+func (h *Host) restoreAs(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret, as func(*snapshot.Manifest) error,
 ) (workload.Status, error) {
 	final, err := final.Resolve(migration.OpRestore)
@@ -69,22 +42,22 @@ func (rs *Restorer) RestoreAs(
 	if err := workload.ValidName("service", name); err != nil {
 		return workload.Status{}, err
 	}
-	e := rs.Registry.Entry(name)
-	unlock, err := e.Lock(ctx)
+	svc := h.service(name)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
 	defer unlock()
-	old := e.Record()
+	old := svc.Record()
 	if err := old.NotOlder(epoch); err != nil {
 		return workload.Status{}, err
 	}
 	if old.Alive() || old.State == records.Reserved {
-		return e.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
+		return svc.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
 			WithNext("%s", old.State.HowToStop(name))
 	}
 	open := snapshot.Open
-	if rs.IsTrial {
+	if h.isTrial {
 		open = snapshot.OpenForTrial
 	}
 	images, m, err := open(ctx, dir, key)
@@ -98,7 +71,7 @@ func (rs *Restorer) RestoreAs(
 	if err := checkProcesses(m); err != nil {
 		return workload.Status{}, err
 	}
-	if err := m.RestorableBy(rs.Features(ctx)); err != nil && !m.FilesOnly {
+	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil && !m.FilesOnly {
 		return workload.Status{}, workerapi.Unrestorable(err)
 	}
 	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
@@ -108,39 +81,39 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	r := records.Record{
-		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: rs.Registry.Boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
+		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
 	}
 	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
-		rs.planPids(&r, images.Pids())
+		svc.planRestoredPids(&r, images.Pids())
 	}
 	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files and rules
 		m.Attached, m.Local, m.Firewall = nil, nil, nil
 	}
-	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
+	attachedNotes, done := h.attached.Restore(ctx, r, m.Attached)
 	defer done()
 	stored := local.Stored{Outline: m.LocalOutline(), Links: m.Links, Open: images.OpenLocal}
-	if rs.IsTrial {
+	if h.isTrial {
 		stored.Needs = images.Needs
 	}
-	localNotes, localDone, err := rs.Local.Restore(ctx, r, barrier.RestoreMemberOf(ctx).Names(), stored)
+	localNotes, localDone, err := h.local.Restore(ctx, r, barrier.RestoreMemberOf(ctx).Names(), stored)
 	defer localDone()
-	if rs.ForDrill != nil {
-		err = rs.ForDrill(ctx, stored)
+	if h.forDrill != nil {
+		err = h.forDrill(ctx, stored)
 	}
 	if err != nil {
 		return workload.Status{}, err
 	}
 	attachedNotes = append(attachedNotes, localNotes...)
 	var installed resources.Undo
-	defer installed.Run(ctx, rs.Log)
-	if err := kinds.Driver(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
+	defer installed.Run(ctx, h.log)
+	if err := kinds.Driver(r.Spec).Storer.Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Cold: m.FilesOnly, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
 		service.Container = &c.Needs
 	}
-	if err := kinds.Driver(r.Spec).Target.ExpectService(ctx, rs.Here, &r, service); err != nil {
+	if err := kinds.Driver(r.Spec).Target.ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
 	}
 	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
@@ -152,7 +125,7 @@ func (rs *Restorer) RestoreAs(
 		if disarmed.New = false; r.Service.Name != "" {
 			old.Service = r.Service
 		}
-		if err := rs.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil {
+		if err := svc.retireLocked(ctx, &old, records.Relinquished); err != nil {
 			return workload.Status{}, err
 		}
 	}
@@ -160,21 +133,21 @@ func (rs *Restorer) RestoreAs(
 		r.Restoring = &records.Restoring{Before: old}
 	}
 	if m.HasRoot() {
-		r.Place.Root = rs.Here.Store.Root(name)
+		r.Place.Root = h.here.Store.Root(name)
 	}
 	var notes []string
 	var displaced string
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
-		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
+		if err := svc.disarmIdleLocked(ctx, r); err != nil {
 			return err
 		}
-		if err := rs.Access.Arrive(ctx, r.Spec, m.Firewall, nil); err != nil {
+		if err := h.access.Arrive(ctx, r.Spec, m.Firewall, nil); err != nil {
 			return err
 		}
-		rs.Servers.Arrive(name, m.Servers, barrier.RestoreMemberOf(ctx).Names())
-		x := snapshot.Restoration{Host: rs.Here, Driver: kinds.Driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
+		h.servers.Arrive(name, m.Servers, barrier.RestoreMemberOf(ctx).Names())
+		x := snapshot.Restoration{Host: h.here, Driver: kinds.Driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && h.cfg.restoresLazily(ctx)}
 		if x.Set = barrier.RestoreMemberOf(ctx); m.FilesOnly {
-			err = rs.startAfresh(ctx, x, r, u)
+			err = svc.startAfresh(ctx, x, r, u)
 		} else {
 			err = x.Run(ctx, r, u, final)
 		}
@@ -185,14 +158,14 @@ func (rs *Restorer) RestoreAs(
 			return err
 		}
 		r.Restoring = nil
-		r.Expected = records.Expected{IsDue: !rs.Here.Drill, Ports: m.Ports}
+		r.Expected = records.Expected{IsDue: !h.here.Drill, Ports: m.Ports}
 		r.Service.MarkReturn()
 		return nil
 	}
-	e.Filling.Store(m.Point && !m.FilesOnly)
-	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
-		e.Filling.Store(false)
-		rs.Follower.PutBackLocked(e, old, disarmed)
+	svc.Filling.Store(m.Point && !m.FilesOnly)
+	if err := svc.replaceTreeLocked(ctx, old, r, begin); err != nil {
+		svc.Filling.Store(false)
+		svc.putBackLocked(old, disarmed)
 		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
 		if old.Listed() && !m.Point { // a recovery has its own advice
 			err = withDisplaced(err, displaced)
@@ -201,8 +174,8 @@ func (rs *Restorer) RestoreAs(
 	}
 	installed.Keep()
 	barrier.RestoreMemberOf(ctx).End(nil)
-	rs.Follower.Supervise(e)
-	st := e.Status()
+	svc.supervise()
+	st := svc.Status()
 	st.Notes = slices.Concat(notes, attachedNotes)
 	return st, nil
 }
@@ -218,10 +191,10 @@ func withDisplaced(err error, aside string) error {
 
 // Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
 // that its clients have received nothing newer than the restore point.
-func (rs *Restorer) Resume(
+func (h *Host) Resume(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (workload.Status, error) {
-	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error {
+	return h.restoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error {
 		m.Options.ClosedTCP = false
 		return m.IsOf(name, "restore point "+dir)
 	})

@@ -15,10 +15,10 @@ import (
 )
 
 // StartOnFiles restores only the files of a restore point, and starts the program afresh on them.
-func (rs *Restorer) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
+func (h *Host) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
 	began := time.Now()
 	var notes []string
-	st, err := rs.RestoreAs(ctx, name, req.Dir, migration.Running, req.Epoch, req.Key, func(m *snapshot.Manifest) error {
+	st, err := h.restoreAs(ctx, name, req.Dir, migration.Running, req.Epoch, req.Key, func(m *snapshot.Manifest) error {
 		m.FilesOnly, m.KeepStopped = true, nil
 		if why := m.Contents.FilesOnly; why != "" {
 			notes = []string{"it was started afresh, because its point has only files: " + why}
@@ -28,7 +28,7 @@ func (rs *Restorer) StartOnFiles(ctx context.Context, name string, req workerapi
 	if err != nil {
 		return st, err
 	}
-	now := rs.Follower.AwaitStart(ctx, rs.Registry.Entry(name), nil, began)
+	now := h.service(name).awaitStart(ctx, nil, began)
 	now.Notes = slices.Concat(notes, st.Notes)
 	return now, nil
 }
@@ -52,12 +52,12 @@ func mayStartAfresh(r records.Record) error {
 
 // startAfresh brings the files of a checkpoint back, and starts the workload on them. A service is left to its manager:
 // r then has no tree, and a start is due.
-func (rs *Restorer) startAfresh(ctx context.Context, x snapshot.Restoration, r *records.Record, u *resources.Undo) error {
+func (svc *Service) startAfresh(ctx context.Context, x snapshot.Restoration, r *records.Record, u *resources.Undo) error {
 	if err := x.RunFiles(ctx, r, u); err != nil {
 		return err
 	}
 	if r.Spec.Traits().Sandboxed {
-		return x.Driver.Lifecycle.Again(ctx, rs.Here, r, u)
+		return x.Driver.Lifecycle.Again(ctx, svc.host.here, r, u)
 	}
 	r.State, r.Exited, r.StartDue, r.Place.Cgroup = workload.Exited, time.Now().UTC(), true, ""
 	r.End = &workload.End{Cause: workload.HostDown, At: r.Exited, Restarting: true}

@@ -28,14 +28,14 @@ func planPids(log *slog.Logger, r *records.Record, wanted []int) {
 	}
 }
 
-// planPids is planPids for a restore. A trial always gets a namespace if it can: a move or a recovery may need the same pids
+// planRestoredPids is planPids for a restore. A trial always gets a namespace if it can: a move or a recovery may need the same pids
 // meanwhile.
-func (rs *Restorer) planPids(r *records.Record, wanted []int) {
-	if rs.IsTrial && inject.Supported && len(wanted) > 0 {
+func (svc *Service) planRestoredPids(r *records.Record, wanted []int) {
+	if svc.host.isTrial && inject.Supported && len(wanted) > 0 {
 		if here, err := pids.Read(); err == nil && here.FitInNamespace(wanted) {
 			r.Place.PidCounter = pids.NamespaceCounter(wanted)
 			return
 		}
 	}
-	planPids(rs.Log, r, wanted)
+	planPids(svc.host.log, r, wanted)
 }

@@ -37,13 +37,13 @@ import (
 //     other directories there.
 //   - The records of containers, which lack fields. They are also in checkpoints, which are never changed.
 
-// migrate converts the drop-ins and the records.
-func (rc *Reconciler) migrate(ctx context.Context) error {
-	if !rc.Here.Drill {
-		rc.migrateDropIns(ctx)
+// migrateState converts the drop-ins and the records.
+func (h *Host) migrateState(ctx context.Context) error {
+	if !h.here.Drill {
+		h.migrateDropIns(ctx)
 	}
-	for _, r := range rc.Here.Store.All() {
-		if err := rc.migrateRecord(ctx, r); err != nil {
+	for _, r := range h.here.Store.All() {
+		if err := h.migrateRecord(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -51,11 +51,11 @@ func (rc *Reconciler) migrate(ctx context.Context) error {
 }
 
 // migrateDropIns turns the assertions by which earlier releases have failed a start into conditions.
-func (rc *Reconciler) migrateDropIns(ctx context.Context) {
+func (h *Host) migrateDropIns(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
 	if err := supervisor.RewriteDropIns(ctx, withConditions); err != nil { // the guard goes on with those that a record knows
-		rc.Log.Warn("cannot bring the drop-ins of an earlier release up to date", "error", err)
+		h.log.Warn("cannot bring the drop-ins of an earlier release up to date", "error", err)
 	}
 }
 
@@ -67,24 +67,24 @@ func withConditions(dropIn []byte) []byte {
 
 // migrateRecord converts a record. What follows from the record itself is changed only in memory, and is saved with the
 // next change.
-func (rc *Reconciler) migrateRecord(ctx context.Context, r records.Record) error {
+func (h *Host) migrateRecord(ctx context.Context, r records.Record) error {
 	if r.Restoring != nil {
-		rc.addEnd(&r.Restoring.Before)
+		h.addEnd(&r.Restoring.Before)
 		addOldData(&r.Restoring.Before)
 	}
-	rc.addEnd(&r)
+	h.addEnd(&r)
 	addOldData(&r)
-	rc.Here.Store.Change(r.Spec.Name, func(is *records.Record) { *is = r })
+	h.here.Store.Change(r.Spec.Name, func(is *records.Record) { *is = r })
 	if r.Format >= records.Format {
 		return nil
 	}
-	rc.addService(ctx, &r)
-	if err := migrateVolumes(rc.Here.Asides, &r); err != nil {
-		rc.Log.Error("a volume that an earlier release has left could not be put in its place", "workload", r.Spec.Name, "error", err)
-		rc.Here.Store.Change(r.Spec.Name, func(is *records.Record) { *is = r }) // the next worker tries again
+	h.addService(ctx, &r)
+	if err := migrateVolumes(h.here.Asides, &r); err != nil {
+		h.log.Error("a volume that an earlier release has left could not be put in its place", "workload", r.Spec.Name, "error", err)
+		h.here.Store.Change(r.Spec.Name, func(is *records.Record) { *is = r }) // the next worker tries again
 		return nil
 	}
-	return rc.Here.Store.Put(r)
+	return h.here.Store.Put(r)
 }
 
 // addOldData lists the volumes that a workload has left here before 0.5.0. They were noted only with its service.
@@ -96,12 +96,12 @@ func addOldData(r *records.Record) {
 
 // addEnd gives a cause to an end that was recorded before 0.3.0. If another workload has adopted the service since, the
 // record loses the service.
-func (rc *Reconciler) addEnd(r *records.Record) {
+func (h *Host) addEnd(r *records.Record) {
 	if !r.HasEnded() || r.End != nil {
 		return
 	}
 	r.End = endOf(*r)
-	if slices.ContainsFunc(rc.Here.Store.Others(r.Spec.Name), func(o records.Record) bool {
+	if slices.ContainsFunc(h.here.Store.Others(r.Spec.Name), func(o records.Record) bool {
 		return o.Service.Service == r.Service.Service && o.Started.After(r.Started)
 	}) {
 		r.LeaveCgroup()
@@ -122,21 +122,21 @@ func endOf(r records.Record) *workload.End {
 }
 
 // addService finds the service of a tree that 0.1.0 has adopted.
-func (rc *Reconciler) addService(ctx context.Context, r *records.Record) {
-	if !r.Spec.Traits().Restarts || !r.Alive() || r.Boot != rc.Registry.Boot {
+func (h *Host) addService(ctx context.Context, r *records.Record) {
+	if !r.Spec.Traits().Restarts || !r.Alive() || r.Boot != h.boot {
 		return
 	}
 	watch, err := supervisor.Of(ctx, r.Pid)
 	if err != nil {
-		rc.Log.Warn("cannot determine an adopted tree's service manager", "workload", r.Spec.Name, "error", err)
+		h.log.Warn("cannot determine an adopted tree's service manager", "workload", r.Spec.Name, "error", err)
 	}
 	r.Service.Service = watch.Service
 }
 
 // addCgroup names the cgroup of an interrupted start that is given up. 0.1.0 has recorded it only after the start.
-func (rc *Reconciler) addCgroup(r *records.Record) {
-	if r.Place.Cgroup == "" && files.Exists(string(rc.Here.KeeperDir(r.Spec.Name))) {
-		r.Place.Cgroup = string(cgroup.For(rc.Here.Mount, r.Spec.Name))
+func (h *Host) addCgroup(r *records.Record) {
+	if r.Place.Cgroup == "" && files.Exists(string(h.here.KeeperDir(r.Spec.Name))) {
+		r.Place.Cgroup = string(cgroup.For(h.here.Mount, r.Spec.Name))
 	}
 }
 
@@ -193,49 +193,49 @@ func migrateVolume(v *volumes.Volume) (err error) {
 	return errs.Except(err, fs.ErrNotExist)
 }
 
-// MigrateRunning completes the records of running trees, and returns the problems that remain. One goroutine calls it
+// migrateRunning completes the records of running trees, and returns the problems that remain. One goroutine calls it
 // again and again: a move that began before the upgrade ends after the worker's start, and docker may be down then.
-func (rc *Reconciler) MigrateRunning(ctx context.Context) (problems []reason.Reason) {
-	for _, r := range rc.Here.Store.All() {
-		if rc.runsOutsideUnit(r) {
-			if err := rc.unlessBusy(ctx, r, rc.claimUnitLocked); err != nil {
+func (h *Host) migrateRunning(ctx context.Context) (problems []reason.Reason) {
+	for _, r := range h.here.Store.All() {
+		if h.runsOutsideUnit(r) {
+			if err := h.unlessBusy(ctx, r, func(ctx context.Context, svc *Service) error { return svc.claimUnitLocked(ctx) }); err != nil {
 				problems = append(problems, host.Unrepaired("what keeps service "+r.Spec.Name+" from starting twice", err))
 			}
 		}
-		if rc.mayLackProject(r) {
-			_ = rc.unlessBusy(ctx, r, rc.addProjectLocked) // the next call tries again
+		if h.mayLackProject(r) {
+			_ = h.unlessBusy(ctx, r, func(ctx context.Context, svc *Service) error { return svc.addProjectLocked(ctx) }) // the next call tries again
 		}
 	}
 	return problems
 }
 
 // unlessBusy calls f with the lock of r's workload, unless somebody else holds that for long.
-func (rc *Reconciler) unlessBusy(ctx context.Context, r records.Record, f func(context.Context, *Entry) error) error {
+func (h *Host) unlessBusy(ctx context.Context, r records.Record, f func(context.Context, *Service) error) error {
 	locking, cancel := context.WithTimeout(ctx, host.DriftEvery/4)
 	defer cancel()
-	e := rc.Registry.Entry(r.Spec.Name)
-	unlock, busy := e.Lock(locking)
+	svc := h.service(r.Spec.Name)
+	unlock, busy := svc.Lock(locking)
 	if busy != nil {
 		return nil // the next call tries again
 	}
 	defer unlock()
 	ctx, stop := context.WithTimeout(ctx, resources.EndTime)
 	defer stop()
-	return f(ctx, e)
+	return f(ctx, svc)
 }
 
 // runsOutsideUnit reports whether r's tree was adopted by its unit, and 0.1.0 or 0.2.0 has restored it on this host
 // without disarming the unit.
-func (rc *Reconciler) runsOutsideUnit(r records.Record) bool {
+func (h *Host) runsOutsideUnit(r records.Record) bool {
 	stays := (r.State == workload.Running || r.State == workload.Stopped) && !r.Probation
-	return stays && r.LacksUnit() && !r.Place.Foreign && !rc.Here.Drill && supervisor.Booted()
+	return stays && r.LacksUnit() && !r.Place.Foreign && !h.here.Drill && supervisor.Booted()
 }
 
 // claimUnitLocked disarms the unit of a tree that runs outside it, even if the unit does not exist: its package would
 // start a second copy as soon as somebody installs it. The unit starts the next tree.
-func (rc *Reconciler) claimUnitLocked(ctx context.Context, e *Entry) error {
-	r := e.Record()
-	if !rc.runsOutsideUnit(r) {
+func (svc *Service) claimUnitLocked(ctx context.Context) error {
+	r := svc.Record()
+	if !svc.host.runsOutsideUnit(r) {
 		return nil
 	}
 	r.Service.Service = supervisor.Systemd(r.Spec.Find.Unit)
@@ -246,18 +246,18 @@ func (rc *Reconciler) claimUnitLocked(ctx context.Context, e *Entry) error {
 	if runs {
 		return startedMeanwhile(r)
 	}
-	return rc.Services.DisarmLocked(ctx, &r, false)
+	return svc.disarmLocked(ctx, &r, false)
 }
 
 // mayLackProject reports whether r may be of a compose project's container that was adopted before 0.4.0.
-func (rc *Reconciler) mayLackProject(r records.Record) bool {
-	return r.State == workload.Running && r.ProjectName() == "" && len(r.Place.AwayNotes()) > 0 && !rc.projectAsked[r.Spec.Name]
+func (h *Host) mayLackProject(r records.Record) bool {
+	return r.State == workload.Running && r.ProjectName() == "" && len(r.Place.AwayNotes()) > 0 && !h.projectAsked[r.Spec.Name]
 }
 
 // addProjectLocked asks docker for the container's project, and records it.
-func (rc *Reconciler) addProjectLocked(ctx context.Context, e *Entry) error {
-	r := e.Record()
-	if !rc.mayLackProject(r) {
+func (svc *Service) addProjectLocked(ctx context.Context) error {
+	r := svc.Record()
+	if !svc.host.mayLackProject(r) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -265,10 +265,10 @@ func (rc *Reconciler) addProjectLocked(ctx context.Context, e *Entry) error {
 	if err := kinds.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return err
 	}
-	e.KeepLocked(r)
-	if rc.projectAsked == nil {
-		rc.projectAsked = map[string]bool{}
+	svc.KeepLocked(r)
+	if svc.host.projectAsked == nil {
+		svc.host.projectAsked = map[string]bool{}
 	}
-	rc.projectAsked[e.Name] = true
+	svc.host.projectAsked[svc.Name] = true
 	return nil
 }

@@ -2,7 +2,6 @@ package service
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,9 +94,8 @@ func TestTheRecordsOfEveryReleaseAreConvertedInOneStep(t *testing.T) {
 				}
 				had := stored.All()
 				here := &resources.Host{Store: stored, Asides: resources.NewAsides(dir), Drill: true} // a drill leaves systemd alone
-				rc := &Reconciler{Here: here, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: newRegistry(here)}
-				defer rc.Registry.Close()
-				if err := rc.migrate(t.Context()); err != nil {
+				h := bareHost(t, here)
+				if err := h.migrateState(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				saved, err := records.OpenStore(dir)

@@ -83,7 +83,7 @@ func (h *Host) dieInPoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	options, err := h.dumper.Options(ctx, t.Record)
+	options, err := t.svc.dumpOptions(ctx, t.Record)
 	if err != nil {
 		return err
 	}

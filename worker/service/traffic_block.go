@@ -38,8 +38,9 @@ func barrierOf(here *resources.Host, r records.Record) sockets.Barrier {
 	return b
 }
 
-// mute drops what the named workloads send out of a link of this host, until the result is closed.
-func mute(here *resources.Host, link string, names []string) (io.Closer, error) {
+// Mute drops what the named workloads send out of a link of this host, until the result is closed.
+func (h *Host) Mute(link string, names []string) (io.Closer, error) {
+	here := h.here
 	var senders []network.Sender
 	tunnelled := false
 	for _, name := range names {

@@ -8,18 +8,8 @@ import (
 	"drover/internal/errs"
 	"drover/worker/network/heldoutput"
 	"drover/worker/points"
-	"drover/worker/resources"
 	"drover/worker/tree/settings"
 )
-
-// Outputs holds back the packets that a workload sends until a restore point covers them, so that a failover loses
-// nothing that a client has been told.
-type Outputs struct {
-	Here     *resources.Host
-	Registry *Registry
-
-	held Table[heldOutput]
-}
 
 // heldOutput is the state of a workload whose packets wait for restore points (docs/restore-points.md#held-output).
 type heldOutput struct {
@@ -86,96 +76,97 @@ func (o *heldOutput) open(netns string) (_ *heldoutput.Buffer, err error) {
 	return o.queue, err
 }
 
-// Hold sets whether a workload's output waits for restore points. Turning it on takes effect with a later point;
+// HoldOutput sets whether a workload's output waits for restore points. Turning it on takes effect with a later point;
 // turning it off takes effect at once.
-func (ou *Outputs) Hold(ctx context.Context, name string, hold bool) error {
-	e, unknown := ou.Registry.Listed(name)
+func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
+	svc, unknown := h.listed(name)
 	if unknown != nil {
 		return nil // it has no output here
 	}
 	if hold {
-		if err := e.Record().Spec.MayHoldOutput(); err != nil {
+		if err := svc.Record().Spec.MayHoldOutput(); err != nil {
 			return err
 		}
-		if harm := settings.InodeHarm(e.Record().Pids()); harm != "" {
+		if harm := settings.InodeHarm(svc.Record().Pids()); harm != "" {
 			return errs.New(errs.Refused, "a failover cannot keep the connections of service %s: %s", name, harm).
 				WithNext("protect it without --hold-output")
 		}
 		if err := heldoutput.Probe(); err != nil {
 			return err
 		}
-		ou.held.Of(e).want(true)
+		svc.heldOutput.want(true)
 		return nil
 	}
-	if !ou.Holds(name) {
+	if !h.HoldsOutput(name) {
 		return nil
 	}
-	unlock, err := e.Lock(ctx)
+	unlock, err := svc.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	ou.held.Of(e).want(false)
-	return ou.ReleaseLocked(e)
+	svc.heldOutput.want(false)
+	return svc.releaseOutputLocked()
 }
 
-// Holds reports whether a workload's output is held, or is about to be.
-func (ou *Outputs) Holds(name string) bool {
-	e, err := ou.Registry.Listed(name)
-	return err == nil && (ou.held.Of(e).isWanted() || e.Record().OutputHeld)
+// HoldsOutput reports whether a workload's output is held, or is about to be.
+func (h *Host) HoldsOutput(name string) bool {
+	svc, err := h.listed(name)
+	return err == nil && (svc.heldOutput.isWanted() || svc.Record().OutputHeld)
 }
 
-// ReleaseLocked stops holding a workload's output, and sends the packets that wait.
-func (ou *Outputs) ReleaseLocked(e *Entry) error {
-	r := e.Record()
+// releaseOutputLocked stops holding a workload's output, and sends the packets that wait.
+func (svc *Service) releaseOutputLocked() error {
+	r := svc.Record()
 	if !r.OutputHeld {
 		return nil
 	}
-	ou.held.Of(e).flush() // first: the kernel drops the queued datagrams with the rules
-	if err := heldoutput.Remove(ou.Here.Address(r.Spec).NetNS()); err != nil {
+	svc.heldOutput.flush() // first: the kernel drops the queued datagrams with the rules
+	if err := heldoutput.Remove(svc.host.here.Address(r.Spec).NetNS()); err != nil {
 		return err
 	}
-	ou.held.Of(e).close(true)
+	svc.heldOutput.close(true)
 	r.OutputHeld = false
-	return ou.Here.Store.Put(r)
+	return svc.host.here.Store.Put(r)
 }
 
-// End frees the queue of a network namespace that is about to be deleted.
-func (ou *Outputs) End(name string) {
-	o := ou.held.Of(ou.Registry.Entry(name))
+// endHeldOutput frees the queue of a network namespace that is about to be deleted.
+func (h *Host) endHeldOutput(name string) {
+	o := &h.service(name).heldOutput
 	o.want(false)
 	o.close(o.setStopping(false))
 }
 
-// DropAll discards all output that waits. The rules stay for the next worker.
-func (ou *Outputs) DropAll() {
-	for _, o := range ou.held.All() {
+// dropHeldOutputs discards all output that waits. The rules stay for the next worker.
+func (h *Host) dropHeldOutputs() {
+	for _, svc := range h.allServices() {
+		o := &svc.heldOutput
 		o.close(false)
 	}
 }
 
-// PauseInputLocked pauses the workload's incoming packets for a dump that includes its connections, if its output is to
+// pauseInputLocked pauses the workload's incoming packets for a dump that includes its connections, if its output is to
 // be held. It notes in taken.Output which waiting packets that dump covers. first says that this is the tree's first
 // point. The caller passes the dump's result through resume.
-func (ou *Outputs) PauseInputLocked(e *Entry, first bool, taken *points.Taken) (resume func(error) error, err error) {
-	r := e.Record()
+func (svc *Service) pauseInputLocked(first bool, taken *points.Taken) (resume func(error) error, err error) {
+	r := svc.Record()
 	begins := !r.OutputHeld
 	// Clients need not wait while all of the memory is sent for the first time.
-	if !ou.held.Of(e).isWanted() || begins && first {
+	if !svc.heldOutput.isWanted() || begins && first {
 		return func(err error) error { return err }, nil
 	}
 	if r.OutputHeld = true; begins {
-		if err := ou.Here.Store.Put(r); err != nil {
+		if err := svc.host.here.Store.Put(r); err != nil {
 			return nil, err
 		}
 	}
 	undo := func(err error) error { // a tree whose connections cannot be dumped is not cut off for that
 		if err != nil && begins {
-			return errors.Join(err, ou.ReleaseLocked(e))
+			return errors.Join(err, svc.releaseOutputLocked())
 		}
 		return err
 	}
-	p, err := ou.held.Of(e).open(ou.Here.Address(r.Spec).NetNS())
+	p, err := svc.heldOutput.open(svc.host.here.Address(r.Spec).NetNS())
 	if err != nil {
 		return nil, undo(err)
 	}
@@ -187,5 +178,5 @@ func (ou *Outputs) PauseInputLocked(e *Entry, first bool, taken *points.Taken) (
 	}, nil
 }
 
-// SetStopping sets whether an operator is ending e's tree. Its last packets then go out without a restore point.
-func (ou *Outputs) SetStopping(e *Entry, stopping bool) { ou.held.Of(e).setStopping(stopping) }
+// setStopping sets whether an operator is ending e's tree. Its last packets then go out without a restore point.
+func (svc *Service) setStopping(stopping bool) { svc.heldOutput.setStopping(stopping) }

@@ -60,9 +60,8 @@ func TestDatagramsThatWaitAreSentWhenHoldingEnds(t *testing.T) {
 	spec := workload.Spec{Name: "dns", Kind: workload.Run, Address: "10.9.0.2/24"}
 	check(t, store.Put(records.Record{Spec: spec, State: workload.Running}))
 	here := &resources.Host{Store: store, RunDir: t.TempDir()}
-	ou := &Outputs{Here: here, Registry: newRegistry(here)}
-	defer ou.Registry.Close()
-	defer ou.DropAll()
+	h := bareHost(t, here)
+	defer h.dropHeldOutputs()
 	netns := here.Address(spec).NetNS()
 	twoNetworks(t, netns)
 	outside, err := net.ListenPacket("udp", "10.9.0.1:80")
@@ -72,15 +71,15 @@ func TestDatagramsThatWaitAreSentWhenHoldingEnds(t *testing.T) {
 	check(t, network.Within(netns, func() (err error) { inside, err = net.Dial("udp", "10.9.0.1:80"); return err }))
 	defer inside.Close()
 
-	check(t, ou.Hold(t.Context(), "dns", true))
+	check(t, h.HoldOutput(t.Context(), "dns", true))
 	var taken points.Taken
-	resume, err := ou.PauseInputLocked(ou.Registry.Entry("dns"), false, &taken)
+	resume, err := h.service("dns").pauseInputLocked(false, &taken)
 	check(t, err)
 	check(t, resume(nil))
 	_, err = fmt.Fprint(inside, "answer")
 	check(t, err)
 	<-taken.Output.Waiting
-	check(t, ou.Hold(t.Context(), "dns", false))
+	check(t, h.HoldOutput(t.Context(), "dns", false))
 
 	check(t, outside.SetReadDeadline(time.Now().Add(20*time.Second)))
 	if _, _, err := outside.ReadFrom(make([]byte, 100)); err != nil {

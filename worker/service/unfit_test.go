@@ -15,7 +15,7 @@ import (
 
 func TestAHostThatIsNotFitRefusesBeforeItTouchesAnything(t *testing.T) {
 	old := errors.New("CRIU 3.17.1 at /usr/sbin/criu is too old")
-	h := bareHost(t, Config{Fit: func() error { return old }})
+	h := hostWithConfig(t, Config{Fit: func() error { return old }})
 	spec := workload.Spec{Name: "w", Kind: workload.Run, Command: []string{"x"}}
 	if err := h.here.Store.Put(records.Record{Spec: spec, State: workload.Running, Epoch: 1, Pid: 5}); err != nil {
 		t.Fatal(err)
@@ -35,13 +35,13 @@ func TestAHostThatIsNotFitRefusesBeforeItTouchesAnything(t *testing.T) {
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the checkpoint's directory: %v", err)
 	}
-	if r := h.registry.Entry("w").Record(); r.State != workload.Running || r.Epoch != 1 || r.Migration != "" {
+	if r := h.service("w").Record(); r.State != workload.Running || r.Epoch != 1 || r.Migration != "" {
 		t.Errorf("the record is %+v", r)
 	}
 }
 
-// bareHost returns a Host without trees, whose directories are the test's.
-func bareHost(t *testing.T, cfg Config) *Host {
+// hostWithConfig returns a Host without trees, whose directories are the test's.
+func hostWithConfig(t *testing.T, cfg Config) *Host {
 	t.Helper()
 	cfg.StateDir, cfg.RunDir, cfg.Log = t.TempDir(), t.TempDir(), slog.New(slog.DiscardHandler)
 	stored, err := records.OpenStore(cfg.StateDir)

@@ -24,13 +24,13 @@ func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
 	must(err)
 	h := newHost(Config{Log: slog.New(slog.DiscardHandler), RunDir: t.TempDir()}, store, "")
 	defer h.Close()
-	r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.Always}, State: workload.Running, Boot: h.registry.Boot}
+	r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.Always}, State: workload.Running, Boot: h.boot}
 	must(store.Put(r))
 	home, aside := store.Home("db"), filepath.Join(store.Dir(), "aside")
 	must(os.Rename(home, aside))
 	must(os.WriteFile(home, nil, 0o600)) // nothing can be saved below a file
 
-	e := h.registry.Entry("db")
+	e := h.service("db")
 	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
 	must(e.WithLock(t.Context(), func() error { e.KeepLocked(r); return nil }))
 	st, err := h.Stop(t.Context(), "db", 0, 0)
@@ -43,7 +43,7 @@ func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
 	must(h.Relinquish(t.Context(), "db"))
 	next, err := records.OpenStore(store.Dir())
 	must(err)
-	if st = e.Status(); st.Restartable || st.Trouble != "" || next.Get("db").MayStart(h.registry.Boot) {
+	if st = e.Status(); st.Restartable || st.Trouble != "" || next.Get("db").MayStart(h.boot) {
 		t.Errorf("saved, its status is %+v, and the next worker reads %+v", st, next.Get("db"))
 	}
 }
@@ -55,12 +55,12 @@ func TestAFailedStartIsUndoneThoughThatCannotBeSaved(t *testing.T) {
 	}
 	h := newHost(Config{Log: slog.New(slog.DiscardHandler), RunDir: t.TempDir()}, store, "")
 	defer h.Close()
-	old := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run}, State: workload.Exited, Epoch: 1, Boot: h.registry.Boot}
+	old := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run}, State: workload.Exited, Epoch: 1, Boot: h.boot}
 	next := records.Record{Spec: old.Spec, State: workload.Starting, Epoch: 2, Boot: old.Boot}
 	home, aside := store.Home("db"), filepath.Join(store.Dir(), "aside")
-	e := h.registry.Entry("db")
+	e := h.service("db")
 	err = e.WithLock(t.Context(), func() error {
-		return h.follower.ReplaceTreeLocked(t.Context(), e, old, next, func(context.Context, *records.Record, *resources.Undo) error {
+		return e.replaceTreeLocked(t.Context(), old, next, func(context.Context, *records.Record, *resources.Undo) error {
 			return errors.Join(os.Rename(home, aside), os.WriteFile(home, nil, 0o600)) // nothing can be saved below a file
 		})
 	})
