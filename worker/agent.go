@@ -13,16 +13,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	coordinatorapi "drover/coordinator/api"
+	"drover/engine"
 	"drover/engine/track"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/generation"
 	"drover/transfer/link"
 	"drover/transfer/link/linkserver"
-	workerapi "drover/worker/api"
-	"drover/worker/attached"
 	"drover/worker/doctor"
-	"drover/worker/files/local"
 	"drover/worker/host"
 	"drover/worker/host/pace"
 	"drover/worker/leases"
@@ -33,7 +31,7 @@ import (
 	"drover/worker/network/routed"
 	"drover/worker/points"
 	"drover/worker/prepare"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // Agent is a worker. It implements workerapi.Worker; service adds the other calls of the API.
@@ -41,19 +39,14 @@ type Agent struct {
 	workloadCalls
 	*move.Registry
 
-	cfg          AgentConfig
+	cfg          Config
 	log          *slog.Logger
-	workloads    Workloads
-	doctor       Doctor
-	sameClients  func(context.Context, workerapi.Inventory) error // nil if AgentConfig.Parts has the workloads
-	attached     move.Attached                                    // nil if AgentConfig.Parts has the workloads
-	jobs         *attached.Controller                             // likewise
-	local        *local.Controller                                // likewise
-	oldData      func() []workerapi.OldData                       // nil if AgentConfig.Parts has the workloads
+	workloads    *service.Host
+	doctor       doctor.Doctor
 	engine       *prober
 	pool         *link.Pool
 	certs        *linkserver.Renewal
-	tracker      func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
+	tracker      func(ctx context.Context, name string, t engine.Tree) (track.Tracker, error)
 	directory    *Directory
 	coordinators *Coordinators
 	journal      *journal.Journal
@@ -79,9 +72,9 @@ type Agent struct {
 	unowned      map[string]bool // local trees that the record does not assign to this host; each is logged once
 }
 
-// newAgent prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
+// New prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
 // also releases those resources.
-func newAgent(cfg AgentConfig) (*Agent, error) {
+func New(cfg Config) (*Agent, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
@@ -110,7 +103,7 @@ func (a *Agent) prepare() (err error) {
 		return errs.New(errs.KindOf(err), "copy with a lower priority (copy_nice): %w", err)
 	}
 	if a.cfg.StoreSpill != "" {
-		if err := checkSpill(a.cfg.StoreSpill); err != nil {
+		if err := CheckSpill(a.cfg.StoreSpill); err != nil {
 			return err
 		}
 	}
@@ -155,15 +148,23 @@ func (a *Agent) wire() {
 	a.directory = newDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)
 	a.certs = &linkserver.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
-	a.Registry = move.New(move.Config{
-		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
-		Dial: a.dial, Attached: a.attached, SameClients: a.sameClients, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
+	moves := move.Config{
+		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Services: a.workloads, Journal: a.journal, Images: a.imagesDir(),
+		Dial: a.dial, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 		Tracker: a.tracker, MemoryFree: a.memoryFree, MemoryLimit: a.cfg.MemoryLimit, Log: a.log,
 		Stores: move.Stores{
 			Memory: a.cfg.StoreMemory, Keep: a.cfg.KeepStore, Spill: a.cfg.StoreSpill, SpillFree: func() (int64, error) { return diskFree(a.cfg.StoreSpill) },
 		},
-	})
+	}
+	if a.ownsMachine() {
+		moves.Attached = a.workloads.Attached()
+		moves.SameClients = a.workloads.Access().SameClients
+	}
+	a.Registry = move.New(moves)
 }
+
+// ownsMachine is false in tests, whose workers leave the machine's jobs, files and firewall alone.
+func (a *Agent) ownsMachine() bool { return a.cfg.Parts.Services == nil }
 
 func (a *Agent) dialing() []link.Option {
 	if a.cfg.Parts.Dial == nil {
@@ -213,7 +214,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return whyEnded(ctx, g.Wait())
 }
 
-// release closes what newAgent opened. Held trees stay held.
+// release closes what New opened. Held trees stay held.
 func (a *Agent) release() error {
 	var all []error
 	if a.Registry != nil {

@@ -13,11 +13,11 @@ import (
 	"drover/internal/model/workload"
 	"drover/transfer/link"
 	"drover/worker/network/routed"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
-// AgentConfig is what a worker is started with.
-type AgentConfig struct {
+// Config is what a worker is started with.
+type Config struct {
 	Name         string // the host's
 	Listen       string // "[address]:port" of the SSH port
 	Advertise    string // host:port at which the others reach it; "" is Listen
@@ -68,23 +68,22 @@ type AgentConfig struct {
 	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
 
-	// Parts replace what newAgent would make itself; tests use them.
-	Parts AgentParts
+	// Parts replace what New would make itself; tests use them.
+	Parts Parts
 }
 
-// AgentParts are a worker's replaceable components. A nil field gets the real implementation.
-type AgentParts struct {
-	Workloads Workloads
-	Doctor    Doctor
-	Engine    engine.Engine // only used for Probe
-	Tracker   func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
-	Dial      link.DialFunc
-	Listener  func(address string) (net.Listener, error)
+// Parts are a worker's replaceable components. A nil field gets the real implementation.
+type Parts struct {
+	Services *service.Parts
+	Engine   engine.Engine // only used for Probe
+	Tracker  func(ctx context.Context, name string, t engine.Tree) (track.Tracker, error)
+	Dial     link.DialFunc
+	Listener func(address string) (net.Listener, error)
 	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.
 	Images func(dir string, limit int64) (release func() error, err error)
 }
 
-func (c *AgentConfig) check() error {
+func (c *Config) check() error {
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}

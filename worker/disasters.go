@@ -22,8 +22,8 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
 	out.Points = slices.DeleteFunc(a.kept.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })
 	out.Routes = a.router.Known()
-	if a.local != nil {
-		out.Decisions = a.local.Decisions()
+	if a.ownsMachine() {
+		out.Decisions = a.workloads.Local().Decisions()
 	}
 	out.Sources, out.Wrapped = map[string]string{}, map[string][]recoverykey.Wrapped{}
 	for _, k := range out.Points {

@@ -3,5 +3,5 @@
 // for the verdict of any session that no leader has contacted.
 //
 // It owns the daemon's resources: the journal, the image directory, the server and the loops. It makes no migration
-// decisions and touches no tree itself. Start with newAgent and Run.
+// decisions and touches no tree itself. Start with New and Run.
 package worker

@@ -73,11 +73,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if f.SetAside, err = a.workloads.SetAside(); err != nil {
 		a.log.Warn("cannot list the directories that are set aside", "error", err)
 	}
-	if a.oldData != nil {
-		f.OldData = a.oldData()
-	}
-	if a.local != nil {
-		f.DecisionsSum, f.Undecided = a.local.Decisions().Sum(), a.local.Undecided()
+	f.OldData = a.workloads.OldData()
+	if a.ownsMachine() {
+		f.DecisionsSum, f.Undecided = a.workloads.Local().Decisions().Sum(), a.workloads.Local().Undecided()
 	}
 	f.Points, f.PointsFull = a.kept.Summary(), a.kept.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {
@@ -86,8 +84,8 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	return f, nil
 }
 
-// checkSpill creates the directory AgentConfig.StoreSpill and checks that stores can spill to it.
-func checkSpill(dir string) error {
+// CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
+func CheckSpill(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
 		err = sealed.Check(dir)

@@ -10,24 +10,24 @@ import (
 )
 
 func (s apiServer) LocalState(ctx context.Context, q workerapi.LocalQuery) (workerapi.LocalState, error) {
-	if s.local == nil {
+	if !s.ownsMachine() {
 		return workerapi.LocalState{}, errors.ErrUnsupported
 	}
-	items, err := s.local.Items(ctx, q)
+	items, err := s.workloads.Local().Items(ctx, q)
 	if err != nil || len(q.Paths) > 0 {
 		return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
 	}
-	unitsAndJobs, err := s.jobs.LocalUnitsAndJobs(ctx)
+	unitsAndJobs, err := s.workloads.Attached().LocalUnitsAndJobs(ctx)
 	if err != nil {
 		return workerapi.LocalState{}, err
 	}
-	accounts, err := s.jobs.Accounts().Items(ctx)
+	accounts, err := s.workloads.Attached().Accounts().Items(ctx)
 	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs, accounts, packages.Items(packages.ReadDatabase("")))}, err
 }
 
 func (s apiServer) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) error {
-	if s.local == nil {
+	if !s.ownsMachine() {
 		return errors.ErrUnsupported
 	}
-	return s.local.Decide(ctx, d)
+	return s.workloads.Local().Decide(ctx, d)
 }

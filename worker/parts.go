@@ -16,10 +16,9 @@ import (
 	"drover/worker/move/rules"
 	"drover/worker/network/servers"
 	"drover/worker/service"
-	"drover/worker/tree"
 )
 
-// makeParts creates the components that AgentConfig.Parts leaves nil.
+// makeParts creates the components that Config.Parts leaves nil.
 func (a *Agent) makeParts() error {
 	p := a.cfg.Parts
 	if p.Engine == nil {
@@ -32,45 +31,40 @@ func (a *Agent) makeParts() error {
 	}
 	a.guard = a.newGuard() // a tree may end as soon as the workloads are open
 	digests := doctor.NewDigestCache()
-	a.workloads = p.Workloads
-	var mayMoveCold func(context.Context, workload.Status) error
-	var attached doctor.Attached
-	finder := &servers.Finder{}
-	var local doctor.Local
-	var firewall doctor.Firewall
-	if a.workloads == nil {
-		h, err := service.Open(context.Background(), service.Config{
-			Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
-			Find:   doctor.FindToCopy,
-			Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
-			Listening: doctor.Listening, Router: a.router, Drift: a.drift, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
-			MayHaveRun: mayHaveRun(a.past),
-			OnExit:     func(st workload.Status) { a.guard.TreeEnded(st.Name) },
-			Doctor: func(ctx context.Context, name string) (workerapi.Inventory, error) {
-				return a.doctor.Inspect(ctx, name)
-			},
-			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
-				return doctor.Wants(ctx, inv, digests)
-			},
-		})
-		if err != nil {
-			return err
-		}
-		a.workloads, mayMoveCold = h, h.MayMoveCold
-		a.attached, a.jobs, attached = h.Attached(), h.Attached(), h.Attached()
-		a.oldData, a.local, local = h.OldData, h.Local(), h.Local()
-		finder.Memory = h.Servers()
-		firewall, a.sameClients = h.Access(), h.Access().SameClients
+	h, err := service.Open(context.Background(), a.servicesConfig(digests))
+	if err != nil {
+		return err
 	}
-	a.workloadCalls = a.workloads
-	a.doctor = p.Doctor
-	if a.doctor == nil {
-		a.doctor = ownDoctor{doctor.Doctor{
-			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: finder, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
-			Tunnel: a.router, Attached: attached, Local: local, Firewall: firewall,
-		}}
+	a.workloads = h
+	a.workloadCalls = h
+	a.doctor = doctor.Doctor{
+		Workloads: h.Workloads, Facts: a.knownHost, Digests: digests, Peers: &servers.Finder{}, RunDir: a.cfg.RunDir,
+		MayMoveCold: h.MayMoveCold, Tunnel: a.router,
+	}
+	if a.ownsMachine() {
+		a.doctor.Attached = h.Attached()
+		a.doctor.Local = h.Local()
+		a.doctor.Firewall = h.Access()
+		a.doctor.Peers = &servers.Finder{Memory: h.Servers()}
 	}
 	return nil
+}
+
+// servicesConfig returns what this host's services need of the daemon and of the doctor.
+func (a *Agent) servicesConfig(digests *doctor.DigestCache) service.Config {
+	return service.Config{
+		Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, Log: a.log, OutputLimit: a.cfg.OutputLimit, Parts: a.cfg.Parts.Services,
+		CRIU: a.cfg.CRIU, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks, Fit: a.fit, Features: a.features, Tracker: a.tracker,
+		Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Find: doctor.FindToCopy, Vacant: doctor.Vacant, Listening: doctor.Listening,
+		Prober: &a.addresses, Router: a.router, Drift: a.drift, Leased: leases.Has(a.leaseDir()), MayHaveRun: mayHaveRun(a.past),
+		OnExit: func(st workload.Status) { a.guard.TreeEnded(st.Name) },
+		Doctor: func(ctx context.Context, name string) (workerapi.Inventory, error) {
+			return a.doctor.Inspect(ctx, name)
+		},
+		Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
+			return doctor.Wants(ctx, inv, digests)
+		},
+	}
 }
 
 // fit checks that the engine can dump and restore trees. It never blocks; callers that need the first probe have waited
@@ -85,7 +79,7 @@ func (a *Agent) features(ctx context.Context) engine.Features {
 
 // chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
 // over.
-func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree) (track.Tracker, error) {
+func (a *Agent) chooseTracker(_ context.Context, name string, t engine.Tree) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {
 		return nil, can.err
@@ -98,11 +92,11 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 	return track.NewFalling(append([]string{chosen}, track.After(f, chosen)...), func(name string) track.Tracker {
 		switch name {
 		case "wp":
-			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
+			return track.NewWP(t, keeper.StartInjector, a.log)
 		case "softdirty":
-			return track.NewSoftDirty(source.Tree())
+			return track.NewSoftDirty(t)
 		}
-		return track.NewHash(source.Tree())
+		return track.NewHash(t)
 	}, a.log), nil
 }
 

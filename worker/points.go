@@ -37,7 +37,7 @@ func (a *Agent) newGuard() *points.Guard {
 	return points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
-			return a.workloads.PointsOf(ctx, name, a.tracker)
+			return a.workloads.PointsOf(ctx, name)
 		},
 		Gone: func(name string) bool { return !a.workloads.Has(name) },
 		Dial: a.dialPoints,

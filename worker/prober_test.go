@@ -38,22 +38,6 @@ func deaf(end chan struct{}) agentProbed {
 	return agentProbed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) { <-end; return able, nil }}
 }
 
-// A host that is not heard of is called lost with its trees.
-func TestAWorkerWhoseCRIUHangsIsHeard(t *testing.T) {
-	c := newCluster(t)
-	c.coordinate()
-	end := make(chan struct{})
-	defer close(end)
-	c.engine = deaf(end)
-	c.work("alpha").trees.Run(name, at)
-	c.until("two heartbeats", func() bool { c.record.mu.Lock(); defer c.record.mu.Unlock(); return c.record.heard > 1 })
-	c.record.mu.Lock()
-	defer c.record.mu.Unlock()
-	if f := c.record.beats["alpha"].Facts; !strings.Contains(f.Engine.Unfit, "not known yet") || f.MemoryTotal == 0 {
-		t.Errorf("it says %+v", f)
-	}
-}
-
 func TestAnEngineThatHangsIsAskedOnceAndHeardLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
@@ -181,7 +165,7 @@ func TestACheckpointRightAfterTheStartWaitsForTheFirstAnswer(t *testing.T) {
 		w := &waits{fit: a.fit}
 		a.workloadCalls = w
 		time.AfterFunc(time.Second, func() { close(end) })
-		if _, err := a.Checkpoint(t.Context(), name, filepath.Join(t.TempDir(), "c"), migration.Running); err != nil {
+		if _, err := a.Checkpoint(t.Context(), "db", filepath.Join(t.TempDir(), "c"), migration.Running); err != nil {
 			t.Error(err)
 		}
 	})
@@ -192,7 +176,7 @@ func TestACheckpointRightAfterTheStartWaitsForTheFirstAnswer(t *testing.T) {
 		defer a.engine.end()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := a.Checkpoint(ctx, name, "/c", migration.Running); errs.KindOf(err) != errs.Timeout || !errors.Is(err, errNotYet) {
+		if _, err := a.Checkpoint(ctx, "db", "/c", migration.Running); errs.KindOf(err) != errs.Timeout || !errors.Is(err, errNotYet) {
 			t.Errorf("nobody waits any longer: %v", err)
 		}
 	})

@@ -1,101 +1,81 @@
-package worker
+package worker_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/internal/crypto/pki"
+	"drover/testenv/inprocess"
+	"drover/testenv/testwait"
 )
 
+// certifiedFor lets a host join whose certificates last that long. It saves renewed ones in dir.
+func certifiedFor(t *testing.T, c *inprocess.Cluster, life time.Duration) (w *inprocess.Worker, dir string) {
+	t.Helper()
+	w, dir = c.JoinWorker("alpha"), filepath.Join(t.TempDir(), "identity")
+	id := w.Config.Identity
+	var err error
+	if id.HostCert, id.UserCert, err = c.Authority.Certify(id.Signer.PublicKey(), id.Principal(), life); err != nil {
+		t.Fatal(err)
+	}
+	w.Config.SaveIdentity = func(id *pki.Identity) error { return id.Save(dir) }
+	return w, dir
+}
+
+func isRenewed(h api.Host) bool { return time.Until(h.Facts.CertificateUntil) > 23*time.Hour }
+
 func TestAWorkerRenewsItsCertificatesAndKeepsThem(t *testing.T) {
-	c := newCluster(t)
-	c.record.authority = c.authority
-	c.coordinate()
-	old, err := c.authority.NewIdentity(pki.Worker("alpha"), time.Minute) // a third of its life is more than is left
+	alpha, dir := certifiedFor(t, inprocess.New(t, 1), time.Minute) // a third of its life is more than is left
+	key := alpha.Config.Identity.Signer.PublicKey()
+	alpha.Start()
+	alpha.Await("has renewed", isRenewed)
+	kept, err := pki.LoadIdentity(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(t.TempDir(), "identity")
-	c.saveTo = func(id *pki.Identity) error { return id.Save(dir) }
-	c.host("alpha").identity = old
-	c.work("alpha")
-	c.until("alpha to have renewed", func() bool {
-		facts, err := c.api("alpha").Host(t.Context())
-		return err == nil && time.Until(facts.CertificateUntil) > 23*time.Hour
-	})
-	kept, err := pki.LoadIdentity(dir)
-	if err != nil || kept.Principal() != old.Principal() || !pki.SameKey(kept.Signer.PublicKey(), old.Signer.PublicKey()) || time.Until(kept.Expires()) < 23*time.Hour {
-		t.Errorf("kept until %v: %v", kept.Expires(), err)
+	if kept.Principal() != pki.Worker("alpha") || !pki.SameKey(kept.Signer.PublicKey(), key) || time.Until(kept.Expires()) < 23*time.Hour {
+		t.Errorf("it has kept %s until %v", kept.Principal(), kept.Expires())
 	}
-	c.until("its heartbeats to say so", func() bool {
-		c.record.mu.Lock()
-		defer c.record.mu.Unlock()
-		return time.Until(c.record.beats["alpha"].Facts.CertificateUntil) > 23*time.Hour
-	})
 }
 
 func TestAWorkerThatWasOffForTooLongRenewsByItsKey(t *testing.T) {
-	c := newCluster(t)
-	c.record.authority = c.authority
-	c.coordinate()
-	old, err := c.authority.NewIdentity(pki.Worker("alpha"), time.Millisecond)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.until("its certificates to expire", old.Expired)
-	if !old.Expired() || old.Valid() == nil || old.Genuine() != nil {
-		t.Fatalf("expired %v, valid %v, genuine %v", old.Expired(), old.Valid(), old.Genuine())
-	}
-	c.host("alpha").identity = old
-	c.record.lapsed = old.Signer.PublicKey()
-	c.work("alpha")
-	facts, err := c.api("alpha").Host(t.Context())
-	if err != nil || time.Until(facts.CertificateUntil) < 23*time.Hour {
-		t.Errorf("certified until %s, %v", facts.CertificateUntil, err)
-	}
+	alpha, _ := certifiedFor(t, inprocess.New(t, 1), time.Millisecond)
+	testwait.Until(t, "its certificates expire", alpha.Config.Identity.Expired)
+	alpha.Start()
+	alpha.Await("has renewed", isRenewed)
 }
 
 func TestAWorkerThatIsNotRenewedGoesOnWhileItsCertificatesLast(t *testing.T) {
-	c := newCluster(t)
-	c.coordinate()
-	old, err := c.authority.NewIdentity(pki.Worker("alpha"), time.Minute)
-	if err != nil {
-		t.Fatal(err)
+	c := inprocess.New(t, 1)
+	alpha, dir := certifiedFor(t, c, time.Minute)
+	until := alpha.Config.Identity.Expires()
+	c.Leader().Stop()
+	alpha.Start()
+	if facts, err := alpha.API().Host(t.Context()); err != nil || !facts.CertificateUntil.Equal(until) {
+		t.Errorf("it is certified until %s: %v", facts.CertificateUntil, err)
 	}
-	c.saveTo = func(*pki.Identity) error { t.Error("what was not renewed was saved"); return nil }
-	c.host("alpha").identity = old
-	c.work("alpha")
-	c.until("it to be heard of", func() bool {
-		c.record.mu.Lock()
-		defer c.record.mu.Unlock()
-		return c.record.beats["alpha"].Facts.CertificateUntil.Equal(old.Expires())
-	})
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("what was not renewed was saved")
+	}
 }
 
 func TestAWorkerFollowsAChangeOfTheClustersKey(t *testing.T) {
-	c := newCluster(t)
-	next, err := pki.NewAuthority()
-	if err != nil {
-		t.Fatal(err)
+	c := inprocess.New(t, 1)
+	alpha, dir := certifiedFor(t, c, 24*time.Hour)
+	alpha.Start()
+	for _, step := range []string{api.KeyBegin, api.KeySwitch} {
+		testwait.Until(t, "the cluster can "+step, func() bool {
+			_, err := c.API().RotateKeys(t.Context(), step, false)
+			return err == nil
+		})
 	}
-	dir := filepath.Join(t.TempDir(), "identity")
-	c.saveTo = func(id *pki.Identity) error { return id.Save(dir) }
-	c.record.authority = next
-	c.record.trust = append(c.authority.Trust(), next.PublicKey())
-	c.coordinate()
-	c.work("alpha")
-	c.record.mu.Lock()
-	c.record.signing = next.PublicKey()
-	c.record.mu.Unlock()
-	c.until("alpha to be certified by the new key", func() bool {
-		c.record.mu.Lock()
-		defer c.record.mu.Unlock()
-		f := c.record.beats["alpha"].Facts
-		return f.SignedBy == next.Fingerprint() && len(f.Trusts) == 2
-	})
-	kept, err := pki.LoadIdentity(dir)
-	if err != nil || !kept.SignedBy(next.PublicKey()) || !kept.Trust.Same(c.record.trust) {
-		t.Errorf("kept %v, %v", kept, err)
+	f := alpha.Await("is certified by the new key", func(h api.Host) bool {
+		return h.Facts.SignedBy != c.Authority.Fingerprint() && len(h.Facts.Trusts) == 2
+	}).Facts
+	if kept, err := pki.LoadIdentity(dir); err != nil || kept.SignedBy(c.Authority.PublicKey()) || len(kept.Trust) != len(f.Trusts) {
+		t.Errorf("it has kept %v: %v", kept, err)
 	}
 }

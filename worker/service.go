@@ -58,16 +58,14 @@ func (s apiServer) Release(ctx context.Context, name string, epoch migration.Epo
 }
 
 func (s apiServer) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
-	var st workload.Status
-	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
-		here, err := s.workloads.Workloads(ctx)
-		return append([]workload.Status{st}, here...), err
-	})
+	st, err := s.workloads.Locate(ctx, spec)
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
-	if st, err = s.workloads.Locate(ctx, spec); err != nil {
-		return workerapi.Inventory{}, err
+	d := s.doctor
+	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
+		here, err := s.workloads.Workloads(ctx)
+		return append([]workload.Status{st}, here...), err
 	}
 	return d.Inspect(ctx, spec.Name)
 }

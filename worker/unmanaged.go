@@ -19,12 +19,10 @@ const inspectionsAtOnce = 4
 
 func (s apiServer) ExamineAll(ctx context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
 	var trees []workload.Status
-	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
+	d := s.doctor
+	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
 		here, err := s.workloads.Workloads(ctx)
 		return slices.Concat(trees, here), err
-	})
-	if err != nil {
-		return err
 	}
 	var sending sync.Mutex
 	send := func(name string, inv workerapi.Inventory, err error) error {

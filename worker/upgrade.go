@@ -14,28 +14,28 @@ import (
 )
 
 // The code in upgrade*.go finds what stands in the way of replacing a host's daemons by this program. It runs beside the old
-// daemons, and changes nothing. Start with checkUpgrade.
+// daemons, and changes nothing. Start with CheckUpgrade.
 
-// upgradeReport is the result of checkUpgrade.
-type upgradeReport struct {
+// UpgradeReport is the result of CheckUpgrade.
+type UpgradeReport struct {
 	// OldKeepers names the services that this release cannot dump until they get a new keeper.
 	OldKeepers []string `json:"old_keepers,omitempty"`
 	// SilentKeepers names the services whose keepers have not answered, so that their age is unknown.
 	SilentKeepers []string `json:"silent_keepers,omitempty"`
 	// OldDaemons are the daemons that run here and that this release does not work with.
-	OldDaemons []upgradeDaemon `json:"old_daemons,omitempty"`
+	OldDaemons []UpgradeDaemon `json:"old_daemons,omitempty"`
 }
 
-// checkUpgrade looks at the keepers of the worker with these directories, and at the host's daemons. It needs root.
-func checkUpgrade(ctx context.Context, stateDir, runDir string) (upgradeReport, error) {
+// CheckUpgrade looks at the keepers of the worker with these directories, and at the host's daemons. It needs root.
+func CheckUpgrade(ctx context.Context, stateDir, runDir string) (UpgradeReport, error) {
 	if os.Geteuid() != 0 {
-		return upgradeReport{}, errs.New(errs.Forbidden, "only root can ask this host's keepers").WithNext("repeat the command with sudo")
+		return UpgradeReport{}, errs.New(errs.Forbidden, "only root can ask this host's keepers").WithNext("repeat the command with sudo")
 	}
 	all, err := readRecords(stateDir)
 	if err != nil {
-		return upgradeReport{}, err
+		return UpgradeReport{}, err
 	}
-	var report upgradeReport
+	var report UpgradeReport
 	report.OldKeepers, report.SilentKeepers = service.TooOld(ctx, &resources.Host{RunDir: runDir}, all)
 	report.OldDaemons, err = oldDaemons(ctx)
 	return report, err

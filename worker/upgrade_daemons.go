@@ -19,8 +19,8 @@ import (
 	"drover/internal/protocol"
 )
 
-// upgradeDaemon is a running worker or coordinator.
-type upgradeDaemon struct {
+// UpgradeDaemon is a running worker or coordinator.
+type UpgradeDaemon struct {
 	Role    string `json:"role"` // "worker" or "coordinator"
 	Pid     int    `json:"pid"`
 	Version string `json:"version"` // as its `drover version` says
@@ -31,13 +31,13 @@ const versionTimeout = 10 * time.Second
 
 // oldDaemons returns this host's daemons that are of a release before protocol.Previous. It leaves out those in
 // containers, and those whose version it cannot learn.
-func oldDaemons(ctx context.Context) ([]upgradeDaemon, error) {
+func oldDaemons(ctx context.Context) ([]UpgradeDaemon, error) {
 	pids, err := proc.All()
 	if err != nil {
 		return nil, errs.WrapAs(errs.Failed, err, "list this host's processes")
 	}
 	ownPids := proc.Namespace(os.Getpid(), "pid")
-	var old []upgradeDaemon
+	var old []UpgradeDaemon
 	for _, pid := range pids {
 		commandLine, _ := proc.Head(pid, "cmdline") // a process that has ended has none
 		role := roleOf(string(commandLine))
@@ -45,7 +45,7 @@ func oldDaemons(ctx context.Context) ([]upgradeDaemon, error) {
 			continue
 		}
 		if v, known := versionOf(ctx, pid); known && isUnsupported(v.Release) {
-			old = append(old, upgradeDaemon{Role: role, Pid: pid, Version: v.Version})
+			old = append(old, UpgradeDaemon{Role: role, Pid: pid, Version: v.Version})
 		}
 	}
 	return old, nil

@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Defaults of AgentConfig.VerifyEvery and AgentConfig.VerifyShare.
+// Defaults of Config.VerifyEvery and Config.VerifyShare.
 const (
 	defaultVerifyEvery = 24 * time.Hour
 	defaultVerifyShare = 0.1

@@ -3,39 +3,14 @@
 package worker
 
 import (
-	"context"
 	"path/filepath"
 
 	"drover/worker/driver/container/manager"
 	"drover/worker/driver/container/placeholder"
 	"drover/worker/keeper"
 	"drover/worker/network/firewall"
-	"drover/worker/network/routed"
 	"drover/worker/network/wireguard"
 )
-
-type (
-	// Config is what the daemon is started with.
-	Config = AgentConfig
-	// Parts are the daemon's replaceable components.
-	Parts = AgentParts
-	// NetworkSettings are what a host's configuration says about cluster networks.
-	NetworkSettings = routed.Settings
-	// UpgradeReport is the result of CheckUpgrade.
-	UpgradeReport = upgradeReport
-)
-
-// New prepares the daemon's directories, journal and workloads, but does not serve yet. The caller must call Run, which
-// also releases those resources.
-func New(cfg Config) (*Agent, error) { return newAgent(cfg) }
-
-// CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
-func CheckSpill(dir string) error { return checkSpill(dir) }
-
-// CheckUpgrade finds what stands in the way of replacing this host's daemons by this program. It changes nothing.
-func CheckUpgrade(ctx context.Context, stateDir, runDir string) (UpgradeReport, error) {
-	return checkUpgrade(ctx, stateDir, runDir)
-}
 
 // Helper runs the helper process that the command line asks for, and returns its exit code. args includes the program's
 // name. ran is false if it asks for none.

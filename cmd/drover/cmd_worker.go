@@ -13,6 +13,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/worker"
+	"drover/worker/network/routed"
 )
 
 var pageWorker = page{
@@ -92,7 +93,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker, file string) er
 		PointsLimit: int64(cfg.PointsLimit), RefuseCommands: cfg.Commands == "refuse",
 		CopyCPU: cfg.CopyCPU, CopyNice: cfg.CopyNice, Watchdog: cfg.Watchdog, CRIUConnections: cfg.Connections == "criu",
 		CRIUTasks: cfg.Tasks == "criu",
-		Network: worker.NetworkSettings{
+		Network: routed.Settings{
 			Address: cfg.TunnelAddress, Port: cfg.TunnelPort, Mark: cfg.DivertMark, Table: cfg.DivertTable,
 			AnnounceTable: cfg.AnnounceTable, Hook: cfg.AnnounceHook, NoSourceFilter: cfg.AnnounceReplies == "direct",
 		},

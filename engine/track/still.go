@@ -22,6 +22,13 @@ type Still struct {
 	piece  *os.File    // set if the open space is shared memory
 }
 
+// Memory is the memory of a tree that stands still. It is used by one goroutine. Still implements it.
+type Memory interface {
+	// Read reads whole pages of a space at addr into buf.
+	Read(s image.Space, addr uint64, buf []byte) error
+	Close() error
+}
+
 // OpenStill lists the tree's processes and returns a reader for their memory.
 func OpenStill(t engine.Tree) (*Still, error) {
 	pids := proc.Tree(t.Pid, t.Cgroup)

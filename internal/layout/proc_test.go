@@ -23,10 +23,10 @@ var procFile = func() *regexp.Regexp {
 // readProcThemselves lists the files and packages that may name such a file.
 var readProcThemselves = []string{
 	"internal/linux/proc",
-	"engine/criu",                   // it writes smaps, from the bytes of maps
-	"engine/criu/accounts.go",       // it hands smaps to CRIU unparsed
-	"worker/doctor/crowds.go",       // it takes the size of the directory fd
-	"testenv/sessiontest/engine.go", // it names a descriptor of its own
+	"engine/criu",                // it writes smaps, from the bytes of maps
+	"engine/criu/accounts.go",    // it hands smaps to CRIU unparsed
+	"worker/doctor/crowds.go",    // it takes the size of the directory fd
+	"testenv/fakehost/engine.go", // it names a descriptor of its own
 }
 
 func TestOnlyOnePackageReadsProcesses(t *testing.T) {

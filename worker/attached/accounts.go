@@ -102,7 +102,7 @@ func (c *Controller) accountsHaveChanged(b Bundle) bool {
 }
 
 // refreshAccounts brings a sent bundle's accounts up to date. It runs in the pause.
-func (sb *sentBundle) refreshAccounts() (changed bool, _ error) {
+func (sb *SentBundle) refreshAccounts() (changed bool, _ error) {
 	if !sb.c.accountsHaveChanged(sb.bundle) {
 		return false, nil
 	}

@@ -9,9 +9,9 @@ import (
 	"drover/worker/files/startfiles"
 )
 
-// sentBundle is a bundle that the target of a move has installed. Somebody may edit a unit or change a password
-// before the pause. It implements tree.SentStartFiles.
-type sentBundle struct {
+// SentBundle is a bundle that the target of a move has installed. Somebody may edit a unit or change a password
+// before the pause.
+type SentBundle struct {
 	c      *Controller
 	spec   workload.Spec
 	host   startfiles.Host
@@ -19,7 +19,7 @@ type sentBundle struct {
 }
 
 // Refresh runs in the pause, so it does not wait for the Controller's lock, and reads only the roots that were touched.
-func (sb *sentBundle) Refresh() (changed bool, _ error) {
+func (sb *SentBundle) Refresh() (changed bool, _ error) {
 	if sb.bundle.Project != "" { // containers write only to volumes, and the target has mounted their files by now
 		return false, nil
 	}
@@ -42,7 +42,7 @@ func (sb *sentBundle) Refresh() (changed bool, _ error) {
 	return len(paths) > 0 || accountsChanged, nil
 }
 
-func (sb *sentBundle) Send(conn io.ReadWriter) error {
+func (sb *SentBundle) Send(conn io.ReadWriter) error {
 	if err := deliver(sb.bundle, conn); err != nil {
 		return err
 	}
@@ -53,6 +53,6 @@ func (sb *sentBundle) Send(conn io.ReadWriter) error {
 }
 
 // noteLocked keeps what Leaving compares with.
-func (sb *sentBundle) noteLocked(s *state) {
+func (sb *SentBundle) noteLocked(s *state) {
 	s.sending.Roots = sb.bundle.Files.Outline().Roots
 }

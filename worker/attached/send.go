@@ -14,7 +14,6 @@ import (
 	"drover/internal/wait"
 	"drover/worker/jobs"
 	"drover/worker/records"
-	"drover/worker/tree"
 )
 
 const (
@@ -32,13 +31,13 @@ type reply struct {
 }
 
 // Send gives a workload's bundle to Receive at the other end of conn, and returns when that has installed it.
-func (c *Controller) Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (tree.SentStartFiles, error) {
-	var sent *sentBundle
+func (c *Controller) Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (*SentBundle, error) {
+	var sent *SentBundle
 	err := c.change(name, func(s *state) error {
 		r := c.here.Store.Get(name)
 		v, err := c.refreshLocked(ctx, s, r)
 		if err == nil {
-			sent = &sentBundle{c: c, spec: r.Spec, host: c.files(r.Spec.Volumes...), bundle: c.bundle(s, v)}
+			sent = &SentBundle{c: c, spec: r.Spec, host: c.files(r.Spec.Volumes...), bundle: c.bundle(s, v)}
 			sent.noteLocked(s)
 			s.sentBy, s.HandedBack = id, false
 			err = c.addAccounts(ctx, &sent.bundle, r)

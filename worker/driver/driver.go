@@ -131,7 +131,7 @@ type Target interface {
 	// Cold, Container and Protected.
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Prepare creates the place that r plans, and returns its keeper. The workload's address passes no traffic yet.
-	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)
+	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error)
 	// Launch starts the program of a cold move in the prepared place, and publishes its address. A service stays
 	// disarmed, and may still be starting. It is not idempotent.
 	Launch(ctx context.Context, h *resources.Host, r *records.Record) error

@@ -148,7 +148,7 @@ func (PlainTarget) ExpectService(context.Context, *resources.Host, *records.Reco
 }
 
 // Prepare implements Target.
-func (PlainTarget) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (PlainTarget) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	return h.Make(ctx, r.Spec, &r.Place, true, cgroup.Group(r.Place.Cgroup).Make)
 }
 

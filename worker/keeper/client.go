@@ -22,6 +22,8 @@ import (
 // new connection, so a replaced keeper is found automatically.
 type Client struct {
 	Dir Dir
+	// Binary is drover's executable, for the keeper and the filler; "" is the running one.
+	Binary string
 	// FailedLog is where CRIU's log of the last failed dump or restore is kept, or "". Its directory holds only such logs.
 	FailedLog string
 	// Move is the migration for whose source the client acts, or "". Only such a client can end that migration's dump.

@@ -18,7 +18,7 @@ import (
 // which also covers a keeper that has died or is of release 0.4.0, which knows no holders.
 
 // For returns a client of the same keeper that acts for a move's source.
-func (c *Client) For(move migration.ID) *Client {
+func (c *Client) For(move migration.ID) Keeper {
 	mover := *c
 	mover.Move = move
 	return &mover

@@ -9,14 +9,14 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
-	"drover/worker/tree"
+	"drover/worker/attached"
 )
 
 // Attached moves the start files and jobs of workloads. Package worker/attached documents the methods.
 type Attached interface {
 	Jobs(name string) []string
 	PauseJobs(ctx context.Context, name string, id migration.ID, waits func(note string)) error
-	Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (tree.SentStartFiles, error)
+	Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) (*attached.SentBundle, error)
 	Receive(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error
 }
 

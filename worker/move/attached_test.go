@@ -9,7 +9,7 @@ import (
 	"drover/internal/model/reason"
 	"drover/testenv/testwait"
 	workerapi "drover/worker/api"
-	"drover/worker/tree"
+	"drover/worker/attached"
 )
 
 // runningJob is a workload's only job, which runs until the channel is closed. The workload has no start files.
@@ -27,7 +27,7 @@ func (j runningJob) PauseJobs(ctx context.Context, _ string, _ migration.ID, wai
 	}
 }
 
-func (runningJob) Send(context.Context, string, migration.ID, io.ReadWriter) (tree.SentStartFiles, error) {
+func (runningJob) Send(context.Context, string, migration.ID, io.ReadWriter) (*attached.SentBundle, error) {
 	return nil, nil //nolint:nilnil // nothing was sent
 }
 

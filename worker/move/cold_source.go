@@ -11,7 +11,7 @@ import (
 	"drover/worker/files/mirror"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // coldSource is the source's strategy in a cold move. It copies the files while the program runs, shuts the program down
@@ -21,9 +21,9 @@ type coldSource struct {
 	gate *connectionGate // nil unless packets wait at an address that it lends to live members
 }
 
-func (c *coldSource) acquire(ctx context.Context) (tree.SourceTree, error) {
+func (c *coldSource) acquire(ctx context.Context) (*service.Source, error) {
 	s := c.src
-	return s.host.cfg.Trees.AcquireCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
+	return s.host.cfg.Services.AcquireCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 }
 
 func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, "", nil) }
@@ -43,7 +43,7 @@ func (c *coldSource) giveBack(ctx context.Context, epoch migration.Epoch) error 
 	if c.src.currentRuling().Verdict != migration.Undecided { // without a verdict, stopped members do not start
 		c.src.awaitServers(ctx, c.src.req.With)
 	}
-	return c.src.tree.Program().Resume(ctx, epoch)
+	return c.src.tree.Resume(ctx, epoch)
 }
 
 // A cold move has no hold to recover, no pages to cache, and no deadline once its program is stopping.
@@ -178,10 +178,10 @@ func (c *coldSource) stopProgram(ctx context.Context) error {
 	c.src.liftLimit()
 	begun := time.Now()
 	c.src.setFrozen(begun)
-	err := c.src.tree.Program().Stop(ctx, c.src.req.Options.FreezeDeadline)
+	err := c.src.tree.Stop(ctx, c.src.req.Options.FreezeDeadline)
 	c.src.log.Info("the program was stopped", "took", time.Since(begun), "error", err)
 	if err == nil && !c.src.lendsAddress() {
-		err = c.src.tree.Network().Fence(ctx)
+		err = c.src.tree.Fence(ctx)
 	}
 	return errs.Wrap(err, "stop %s", c.src.req.Spec.Name)
 }

@@ -13,7 +13,6 @@ import (
 	"drover/worker/barrier"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
 )
 
 // coldTarget is the target's strategy in a cold move. It receives files only. At COMMIT it starts the program with its
@@ -36,7 +35,7 @@ func (*coldTarget) incompleteLocked() *workerapi.Filling { return nil }
 
 // work receives the files and writes them to the disk.
 func (c *coldTarget) work(ctx context.Context) error {
-	in := &incoming{ctx: ctx, reservation: c.t.reservation, migration: c.t.req.Migration, epoch: c.t.req.Epoch, shared: NewSharedMemory(0), begun: make(chan struct{})}
+	in := &incoming{ctx: ctx, reservation: c.t.reservation, images: c.t.reservation.Images(), migration: c.t.req.Migration, epoch: c.t.req.Epoch, shared: NewSharedMemory(0), begun: make(chan struct{})}
 	defer in.shared.Close()
 	var last atomic.Bool
 	in.take = func(s pace.Priority) { last.Store(s == pace.Hurrying); c.t.setPriority(s) }
@@ -44,7 +43,7 @@ func (c *coldTarget) work(ctx context.Context) error {
 		if last.Load() || c.t.req.DryRun {
 			return nil
 		}
-		return c.t.reservation.Files().Sync(ctx)
+		return c.t.reservation.Sync(ctx)
 	}
 	c.stream, c.in = transfer.NewReceiver(in), in
 	var member *barrier.Member
@@ -83,12 +82,9 @@ func (c *coldTarget) do(ctx context.Context, op rules.Op) error {
 	return errs.New(errs.Failed, "a target cannot %s", op)
 }
 
-// doProgram executes the ops that call tree.TargetProgram, and logs how long each takes.
+// doProgram executes the ops that start the program, and logs how long each takes.
 func (c *coldTarget) doProgram(ctx context.Context, op rules.Op) error {
-	program := c.t.reservation.Program()
-	if program == nil {
-		return tree.ErrNotCold
-	}
+	program := c.t.reservation
 	defer func(begun time.Time) { c.t.log.Info(op.String(), "took", time.Since(begun)) }(time.Now())
 	switch op {
 	case rules.Settle:

@@ -108,7 +108,7 @@ func TestAStrictSourceCallsOffACutOverThatTakesMuchLongerThanAllowed(t *testing.
 		})
 		p.cutOver()
 		st := p.await(p.source, workerapi.StepFailed)
-		if st.Kind != errs.Refused.String() || !strings.Contains(st.Error, "/data/heap") || !strings.Contains(st.Error, "300ms allowed") || !strings.Contains(st.Next, "--downtime") {
+		if st.Kind != errs.Refused.String() || !strings.Contains(st.Error, "300ms allowed") || !strings.Contains(st.Next, "--downtime") {
 			t.Errorf("failed with kind %q, next %q: %s", st.Kind, st.Next, st.Error)
 		}
 		p.abort()

@@ -11,7 +11,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/testenv/sessiontest"
+	"drover/testenv/fakehost"
 	workerapi "drover/worker/api"
 	"drover/worker/move"
 )
@@ -92,7 +92,7 @@ func TestAnEngineThatDiesWhileItWaitsForTheImagesIsStartedAgain(t *testing.T) {
 func TestWhateverFailsBeforeTheVerdictTheSourceRunsOn(t *testing.T) {
 	for _, step := range []string{
 		"alpha:lend", "alpha:track", "alpha:round", "alpha:carry", "alpha:dump", "alpha:fence", "alpha:dump-end", "alpha:memory",
-		"beta:reserve", "beta:fills", "beta:fill", "beta:receive", "beta:restore", "beta:filled",
+		"beta:reserve", "beta:fill", "beta:receive", "beta:restore", "beta:filled",
 	} {
 		t.Run(step, func(t *testing.T) {
 			p := newPair(t)
@@ -176,13 +176,13 @@ func TestAbortAtEveryPointLeavesTheSourceAsItWas(t *testing.T) {
 }
 
 func TestAnUndoThatFailsIsDoneWhenItIsAskedForAgain(t *testing.T) {
-	for _, step := range []string{"alpha:hold-abort", "alpha:unfence", "alpha:thaw", "alpha:return", "beta:discard"} {
+	for _, step := range []string{"alpha:hold-abort", "alpha:unfence", "alpha:thaw", "alpha:forget", "beta:remove"} {
 		t.Run(step, func(t *testing.T) {
 			p := newPair(t)
 			p.upTo(migration.Held)
 			p.world.Fail(step, errBroken)
 			r := p.source
-			if step == "beta:discard" {
+			if step == "beta:remove" {
 				r = p.target
 			}
 			if _, err := r.Decide(t.Context(), id, migration.Abort, at); err == nil {
@@ -197,7 +197,7 @@ func TestAnUndoThatFailsIsDoneWhenItIsAskedForAgain(t *testing.T) {
 }
 
 func TestACommitThatFailsIsDoneWhenItIsAskedForAgain(t *testing.T) {
-	for _, step := range []string{"beta:accept", "alpha:hold-commit", "alpha:kill", "alpha:leave"} {
+	for _, step := range []string{"beta:unfence", "alpha:hold-commit", "alpha:kill", "alpha:remove"} {
 		t.Run(step, func(t *testing.T) {
 			p := newPair(t)
 			p.upTo(migration.Held)
@@ -208,7 +208,7 @@ func TestACommitThatFailsIsDoneWhenItIsAskedForAgain(t *testing.T) {
 			_, e1 := p.target.Decide(t.Context(), id, migration.Commit, at+1)
 			_, e2 := p.source.Decide(t.Context(), id, migration.Commit, at+1)
 			_, e3 := p.source.Confirm(t.Context(), id, at+1)
-			if (e1 != nil) != (step == "beta:accept") || e2 != nil || (e3 != nil) != (step == "alpha:kill" || step == "alpha:leave") {
+			if (e1 != nil) != (step == "beta:unfence") || e2 != nil || (e3 != nil) != (step == "alpha:kill" || step == "alpha:remove") {
 				t.Errorf("release: %v; note: %v; confirm: %v", e1, e2, e3)
 			}
 			p.world.Fail(step, nil)
@@ -327,8 +327,8 @@ func TestATreeThatMountsWhenItIsFrozenIsTriedAgain(t *testing.T) {
 	tries := 0
 	p.world.Before("alpha:dump", func() {
 		change := error(nil)
-		if tries++; tries < 3 {
-			change = sessiontest.ErrMounted
+		if tries++; tries == 1 { // the second attempt finds it unmounted
+			change = fakehost.ErrMounted
 		}
 		p.world.Fail("alpha:tmpfs", change)
 	})

@@ -1,42 +1,25 @@
 package move
 
 import (
-	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
-
-	"drover/worker/tree"
 )
-
-// place is a reservation that only receives files.
-type place struct {
-	tree.Reservation
-	tree.TargetFiles
-	images string
-}
-
-func (p place) Images() string          { return p.images }
-func (p place) Files() tree.TargetFiles { return p }
-
-func (place) Update(_ context.Context, data io.Reader) error {
-	_, err := io.Copy(io.Discard, data)
-	return err
-}
 
 // FuzzFile checks that no file name creates anything outside the image directory or overwrites anything in it.
 func FuzzFile(f *testing.F) {
 	f.Add("image", []byte("core-1.img"), []byte("x"))
 	f.Add("image", []byte("../core-1.img"), []byte("x"))
 	f.Add("image", []byte("mine.img"), []byte("x"))
-	f.Add("changes", []byte(""), []byte("x"))
 	f.Add("shared", []byte(`[{"id":1,"name":"../core-1.img"},{"id":1,"name":"heap"}]`), []byte(""))
 	f.Add("rest", []byte(`{"frozen_for_ns":1}`), []byte(""))
 	top := f.TempDir()
 	images := filepath.Join(top, "images")
 	mine := filepath.Join(images, "mine.img")
 	f.Fuzz(func(t *testing.T, kind string, meta, data []byte) {
+		if kind == kindChanges { // package mirror reads those, and has its own fuzz tests
+			return
+		}
 		if err := os.MkdirAll(images, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +27,7 @@ func FuzzFile(f *testing.F) {
 		if err := os.WriteFile(mine, []byte("mine"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		in := &incoming{ctx: t.Context(), reservation: place{images: images}, shared: NewSharedMemory(0), begun: make(chan struct{})}
+		in := &incoming{ctx: t.Context(), images: images, shared: NewSharedMemory(0), begun: make(chan struct{})}
 		defer in.shared.Close()
 		if w, err := in.File(kind, meta); err == nil {
 			_, _ = w.Write(data)

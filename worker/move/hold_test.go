@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/internal/model/migration"
-	"drover/testenv/sessiontest"
+	"drover/testenv/fakehost"
 	workerapi "drover/worker/api"
 )
 
@@ -20,7 +20,7 @@ func TestASourceThatWasThawedIsFrozenAgainAndSaysSo(t *testing.T) {
 			p.decide(p.source, migration.Commit)
 			thaw(p)
 			p.until(p.source, func(st workerapi.SessionState) bool { return !st.HoldBroken.IsZero() })
-			if state := p.alpha.Copy(name).State(); state != sessiontest.Frozen {
+			if state := p.alpha.Copy(name).State(); state != fakehost.Frozen {
 				t.Errorf("the source is %s", state)
 			}
 			p.decide(p.target, migration.Commit)

@@ -51,7 +51,7 @@ func (r *Registry) sweepImages() error {
 		if s, err := r.find(migration.ID(filepath.Base(dir)[1:])); err == nil && !s.over() && !s.snapshot().Nothing { // a held tree may need them
 			continue
 		}
-		if r.cfg.Trees.Remnants().KeepsImages(dir) {
+		if r.cfg.Services.KeepsImages(dir) {
 			continue
 		}
 		if err := removeImages(dir); err != nil {

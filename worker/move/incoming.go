@@ -18,14 +18,15 @@ import (
 	"drover/worker/hooks"
 	"drover/worker/host/pace"
 	"drover/worker/network/queue"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // incoming unpacks a page stream: CRIU's images into the reservation's directory, and the tree's files into its
 // volumes.
 type incoming struct {
 	ctx         context.Context
-	reservation tree.Reservation
+	reservation *service.Reservation
+	images      string // the reservation's directory of them
 	migration   migration.ID
 	epoch       migration.Epoch
 	tree        workload.Memory
@@ -50,7 +51,7 @@ var _ transfer.Placer = (*incoming)(nil)
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
 	features := commonFeatures | in.features
-	if in.reservation.Files().Wanted() != nil {
+	if in.reservation.Wanted() != nil {
 		features |= wantsFiles
 	}
 	return transfer.Limits{
@@ -72,7 +73,7 @@ func (in *incoming) beginShared(pieces []SharedPiece) error {
 
 // inMemory returns how much memory the tree's files take, in bytes.
 func (in *incoming) inMemory() int64 {
-	return in.reservation.Files().InMemory()
+	return in.reservation.InMemory()
 }
 
 // Open creates the images of a space.
@@ -86,11 +87,11 @@ func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 		return nil, errs.New(errs.Invalid, "pages came for a space of unknown kind %d", s.Kind)
 	}
 	if sp.Kind == image.Shmem {
-		if w, err := in.shared.Open(in.reservation.Images(), sp.ID); w != nil || err != nil {
+		if w, err := in.shared.Open(in.images, sp.ID); w != nil || err != nil {
 			return w, err
 		}
 	}
-	w, err := image.NewPagemapWriter(in.reservation.Images(), sp, in.spaces)
+	w, err := image.NewPagemapWriter(in.images, sp, in.spaces)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write the image of %s: %w", sp, err)
 	}
@@ -146,7 +147,7 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		return in.imageFile(string(meta))
 	case kindChanges:
 		return receiving(func(r io.Reader) error {
-			if err := in.reservation.Files().Update(in.ctx, r); err != nil || in.updated == nil {
+			if err := in.reservation.Update(in.ctx, r); err != nil || in.updated == nil {
 				return err
 			}
 			return in.updated()
@@ -201,7 +202,7 @@ func (in *incoming) imageFile(name string) (io.WriteCloser, error) {
 	if name == "" || len(name) > 128 || filepath.Base(name) != name || filepath.Ext(name) != ".img" || name[0] == '.' {
 		return nil, errs.New(errs.Invalid, "received an image with the invalid name %q", name)
 	}
-	f, err := osfile.OpenPlain(filepath.Join(in.reservation.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := osfile.OpenPlain(filepath.Join(in.images, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write image: %w", err)
 	}

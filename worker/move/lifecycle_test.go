@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +16,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/testenv/fakehost"
 	workerapi "drover/worker/api"
 )
 
@@ -60,17 +61,23 @@ func TestFilesGoByWhatHasChanged(t *testing.T) {
 	for _, way := range []struct {
 		what  string
 		leave bool
-		want  string // of what came: the kinds of passes
+		want  int // passes while the tree is frozen
 	}{
-		{"while CRIU writes, and once more after it", true, `^0+12\.$`},
-		{"after the dump, if the memory goes through it", false, `^0+1\.$`},
+		{"while CRIU writes, and once more after it", true, 2},
+		{"after the dump, if the memory goes through it", false, 1},
 	} {
 		t.Run(way.what, func(t *testing.T) {
 			p := newPair(t)
 			p.lazy = way.leave
+			var frozen atomic.Int32
+			p.world.Before("alpha:carry", func() {
+				if p.tree.State() == fakehost.Frozen {
+					frozen.Add(1)
+				}
+			})
 			movesWhole(t, p)
-			if got := p.beta.Files(name)["stdout"]; !regexp.MustCompile(way.want).MatchString(got) {
-				t.Errorf("%q came, want %s", got, way.want)
+			if got := int(frozen.Load()); got != way.want {
+				t.Errorf("%d passes of the frozen tree, want %d", got, way.want)
 			}
 			if !slices.Contains(p.world.Steps(), "alpha:tmpfs") {
 				t.Error("nobody has looked for the tree's tmpfs mounts")
@@ -91,6 +98,7 @@ func TestATreeMovesWholeThoughItsTrackerFails(t *testing.T) {
 
 // movesWhole moves a tree that writes between the rounds and the freeze.
 func movesWhole(t *testing.T, p *pair) {
+	p.say("its words")
 	p.upTo(migration.Copying)
 	p.await(p.source, workerapi.StepReady)
 	p.tree.Write(image.Space{Kind: image.Process, ID: 7}, 0x20000, 3) // after the rounds
@@ -117,7 +125,7 @@ func movesWhole(t *testing.T, p *pair) {
 	if !reflect.DeepEqual(p.beta.Copy(name).Memory(), want) {
 		t.Error("the memory that arrived is not the memory that was frozen")
 	}
-	if p.beta.Files(name)["stdout"] == "" {
+	if p.outputOn("beta") != "its words" {
 		t.Error("the output file did not come along")
 	}
 	p.decide(p.source, migration.Commit)
@@ -127,8 +135,8 @@ func movesWhole(t *testing.T, p *pair) {
 	p.confirm(p.source)
 	p.confirm(p.target)
 	p.livesOnlyOn("beta")
-	if p.beta.Epoch(name) != at+1 {
-		t.Errorf("the target's epoch is %s", p.beta.Epoch(name))
+	if p.beta.Services().Brief(name).Epoch != at+1 {
+		t.Errorf("the target's epoch is %s", p.beta.Services().Brief(name).Epoch)
 	}
 }
 
@@ -300,8 +308,8 @@ func TestATreeThatDiesInProbationComesBack(t *testing.T) {
 		t.Errorf("the source is %s", st.Step)
 	}
 	p.livesOnlyOn("alpha")
-	if !reflect.DeepEqual(p.tree.Memory(), want) || p.alpha.Epoch(name) != at+2 {
-		t.Errorf("it came back changed, or at epoch %s", p.alpha.Epoch(name))
+	if !reflect.DeepEqual(p.tree.Memory(), want) || p.alpha.Services().Brief(name).Epoch != at+2 {
+		t.Errorf("it came back changed, or at epoch %s", p.alpha.Services().Brief(name).Epoch)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"drover/worker/files/mirror"
 	"drover/worker/hooks"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // pagesBuffer is how many bytes CRIU may write ahead of the stream, so that they do not wait for each other on every
@@ -102,7 +102,7 @@ func (d *finalDump) dump(ctx context.Context) (engine.Hold, error) {
 		}
 		served <- err
 	}()
-	hold, err := d.src.tree.Process().Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
+	hold, err := d.src.tree.Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
 		Tree: d.src.tree.Tree(), Options: d.options(), FinalState: d.src.final,
 		Images: dir, Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return d.atFreeze(ctx, frozen) },
@@ -127,7 +127,7 @@ func (d *finalDump) dump(ctx context.Context) (engine.Hold, error) {
 
 // dumpLazy makes the final dump without memory. memorySender later reads that from the frozen tree.
 func (d *finalDump) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
-	return d.src.tree.Process().Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
+	return d.src.tree.Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
 		Tree: d.src.tree.Tree(), Options: d.options(), FinalState: d.src.final, Images: dir, Lazy: true, LazyShared: true,
 		BeforeFreeze: d.beforeFreeze,
 		AtFreeze:     func(frozen context.Context) error { return d.atFreeze(ctx, frozen) },
@@ -136,7 +136,7 @@ func (d *finalDump) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, er
 
 // options returns the options of the final dump.
 func (d *finalDump) options() engine.Options {
-	o := d.src.tree.Process().Options()
+	o := d.src.tree.Options()
 	o.ResetConnections = d.src.req.Options.ResetConnections
 	o.CarryConnections = d.src.out.Features()&takesConnections != 0
 	o.CarryTasks = o.CarryConnections && !d.src.host.cfg.CRIUTasks
@@ -162,7 +162,7 @@ func (d *finalDump) awaitTurn(ctx context.Context) error {
 	if err := d.src.set.awaitClients(ctx); err != nil {
 		return err
 	}
-	d.gate.divert(tree.Diversion.All)
+	d.gate.divert(service.Diversion.All)
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (d *finalDump) atFreeze(ctx, frozen context.Context) error {
 	if d.memory.lazy() && !d.src.set.sharesVolumes {
 		d.early = d.sendEarly(ctx)
 	}
-	if err := d.src.tree.Network().Fence(frozen); err != nil {
+	if err := d.src.tree.Fence(frozen); err != nil {
 		return err
 	}
 	if err := d.src.set.waitFrozen(frozen, d.src.dumpDir()); err != nil {

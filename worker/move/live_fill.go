@@ -11,21 +11,22 @@ import (
 	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/tree"
+	"drover/worker/keeper"
+	"drover/worker/restore"
 )
 
 // fillMonitor starts and watches the filler: the process that copies pages from the page store into a lazily restored
 // tree through userfaultfd, if need be while the tree already runs.
 type fillMonitor struct {
 	t        *target
-	pending  bool         // the filler had not finished when the tree was held
-	progress tree.Filling // at the last poll; guarded by the session's lock
+	pending  bool           // the filler had not finished when the tree was held
+	progress keeper.Filling // at the last poll; guarded by the session's lock
 }
 
 // start starts the filler ahead of the freeze. It returns nil if this host cannot use one; memory then goes through
 // CRIU's images. lean says that the tree and the store do not both fit in memory.
 func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bool) (*fillIndex, error) {
-	switch err := fm.t.reservation.Filler().Fills(ctx); {
+	switch err := fm.t.reservation.Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
 		fm.t.log.Info("cannot use a filler; restoring memory from CRIU's image files", "reason", err)
 		return nil, nil
@@ -44,7 +45,7 @@ func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bo
 	if files.Pages = pages; spilled != nil {
 		files.Spilled, files.Seals = spilled.Files()
 	}
-	if m.letGo, err = fm.t.reservation.Filler().Fill(ctx, files, m.eager); err != nil {
+	if m.letGo, err = fm.t.reservation.Fill(ctx, files, m.eager); err != nil {
 		m.file.Close()
 		return nil, errs.New(errs.KindOf(err), "prepare to fill in the memory: %w", err)
 	}
@@ -56,12 +57,12 @@ func (fm *fillMonitor) resume() {
 	filling, err := fm.poll()
 	fm.pending = !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
 	if fm.pending && err != nil {
-		fm.set(tree.Filling{All: 1}) // counts as unfinished until watch corrects it
+		fm.set(keeper.Filling{All: 1}) // counts as unfinished until watch corrects it
 	}
 }
 
 // set replaces the progress that the session reports.
-func (fm *fillMonitor) set(f tree.Filling) {
+func (fm *fillMonitor) set(f keeper.Filling) {
 	fm.t.mu.Lock()
 	defer fm.t.mu.Unlock()
 	fm.progress = f
@@ -97,13 +98,12 @@ func (fm *fillMonitor) await(ctx context.Context, m *fillIndex) (filled bool, er
 
 // poll reads the filler's progress and saves it for the session's state. After an error the previous value
 // stays.
-func (fm *fillMonitor) poll() (tree.Filling, error) {
-	f, err := fm.t.reservation.Filler().Filling()
-	if err != nil {
-		return f, err
+func (fm *fillMonitor) poll() (keeper.Filling, error) {
+	f, err := fm.t.reservation.Filling()
+	if err == nil {
+		fm.set(f)
 	}
-	fm.set(f)
-	return f, nil
+	return f, err
 }
 
 // inPlace returns the bytes filled in at the last poll.
@@ -123,10 +123,10 @@ func fillerGone(err error) bool {
 //
 // A stalled filler counts as failed. Otherwise the tree and the source would both wait for it forever.
 func (fm *fillMonitor) watch(ctx context.Context, kill func(ctx context.Context, why error) (over bool)) {
-	var still tree.Stillness
+	var still restore.Stillness
 	for {
 		f, err := fm.poll()
-		if lasts := still.LookAt(f, time.Now()); err == nil && !f.Over && lasts >= fm.t.host.stillFor(tree.StillFor) {
+		if lasts := still.LookAt(f, time.Now()); err == nil && !f.Over && lasts >= fm.t.host.stillFor(restore.StillFor) {
 			err = errs.New(errs.Failed, "the filler stands still: no page filled in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 		}
 		switch {

@@ -16,14 +16,14 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/worker/hooks"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // forecaster tells the target which quiet connections and io_uring instances the running tree has, so that they are built
 // before the freeze. See the packages carry and iouring.
 type forecaster struct {
 	s    *session
-	tree tree.SourceTree
+	tree *service.Source
 	out  *outgoing
 
 	lister   conns.Lister
@@ -79,7 +79,7 @@ func (f *forecaster) sendRings(ctx context.Context) error {
 
 // read returns the connections to build ahead, and false if all are left to CRIU.
 func (f *forecaster) read() (list image.Carried, ok bool) {
-	root, o, before := f.tree.Tree().Pid, f.tree.Process().Options(), f.segments
+	root, o, before := f.tree.Tree().Pid, f.tree.Options(), f.segments
 	ownNetwork := proc.Namespace(root, "net") != proc.Namespace(proc.ThisThread, "net")
 	provided := !o.Tuns && slices.ContainsFunc(o.External, func(e string) bool { return strings.HasPrefix(e, "net[") })
 	fits := conns.Tree{Root: root, Cgroup: f.tree.Tree().Cgroup, HasNetwork: !ownNetwork || provided}.Fits()

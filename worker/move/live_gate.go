@@ -8,7 +8,8 @@ import (
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/network/sockets"
+	"drover/worker/service"
 )
 
 // gateTries is how many freezes may be retried for connections in flight. It is below freezeTries, so the tree moves
@@ -20,12 +21,12 @@ const gateTries = 5
 // that they wait for the tree instead of being dropped.
 type connectionGate struct {
 	s          *session
-	network    tree.SourceNetwork
+	network    *service.Source
 	background *sync.WaitGroup // runs the clean-up of open
 
-	gate      tree.Gate      // nil while the gate is open, or if the tree has none
-	diversion tree.Diversion // nil while the gate is open, or if packets cannot be diverted
-	drains    int            // calls of drain: one for each attempt to freeze
+	gate      *sockets.Gate     // nil while the gate is open, or if the tree has none
+	diversion service.Diversion // nil while the gate is open, or if packets cannot be diverted
+	drains    int               // calls of drain: one for each attempt to freeze
 }
 
 // holdRequests makes new connections to the tree's address wait until open is called.
@@ -33,7 +34,7 @@ func (g *connectionGate) holdRequests() {
 	var err error
 	g.diversion, err = g.network.Divert(g.s.req.Target.Host)
 	g.warnUndiverted(err)
-	g.divert(tree.Diversion.Requests)
+	g.divert(service.Diversion.Requests)
 }
 
 // shut holds back all of the tree's new connections until open is called. It drops those that holdRequests does not keep.
@@ -60,7 +61,7 @@ func (g *connectionGate) open() {
 }
 
 // divert makes some of the tree's packets wait. The move works without that.
-func (g *connectionGate) divert(which func(tree.Diversion) error) {
+func (g *connectionGate) divert(which func(service.Diversion) error) {
 	if g.diversion != nil {
 		g.warnUndiverted(which(g.diversion))
 	}

@@ -43,7 +43,7 @@ func (l *liveSource) endWatch(ctx context.Context) {
 // checkHold stops a tree that has been thawed, and reports that. The coordinators abort the move if they still can.
 func (l *liveSource) checkHold(ctx context.Context) {
 	s := l.src
-	thawed, err := s.tree.Process().Refreeze(ctx)
+	thawed, err := s.tree.Refreeze(ctx)
 	if !thawed || !s.snapshot().HoldBroken.IsZero() {
 		return
 	}

@@ -13,14 +13,14 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // memorySender sends the memory of a frozen tree. With a lazy dump CRIU only lists the pages. memorySender reads them from
 // the tree itself, and skips those that the tracker knows to be unchanged since the last round.
 type memorySender struct {
 	s       *session
-	process tree.SourceProcess
+	process *service.Source
 	out     *outgoing
 	pause   *pauseTimer
 	tracker track.Tracker

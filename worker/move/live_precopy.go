@@ -10,7 +10,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/barrier"
 	"drover/worker/host/pace"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // precopy copies a running tree in rounds, each of which sends what the tree has changed since the last. Package cutover
@@ -18,7 +18,7 @@ import (
 type precopy struct {
 	s        *session
 	limits   Limits
-	tree     tree.SourceTree
+	tree     *service.Source
 	out      *outgoing
 	priority *sourcePriority
 	memory   *memorySender
@@ -42,7 +42,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 			err = undo
 		}
 	}()
-	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
+	if err := c.throttle.prepare(c.tree, c.limits); err != nil {
 		return err
 	}
 	defer c.awaitGrant(ctx, mayFreeze)()
@@ -135,7 +135,7 @@ const dryRounds = 2
 // dryRun makes real rounds and publishes a forecast from them. The tree is never frozen, and the session then waits to
 // be aborted.
 func (c *precopy) dryRun(ctx context.Context) error {
-	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
+	if err := c.throttle.prepare(c.tree, c.limits); err != nil {
 		return err
 	}
 	defer c.awaitGrant(ctx, nil)()

@@ -10,8 +10,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/keeper"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
 )
 
 // pollAlive is the interval for polling a released tree during probation.
@@ -94,7 +94,7 @@ func (p *probation) endUnreleased(ctx context.Context) {
 	if !p.t.snapshot().Gone {
 		return
 	}
-	p.fill.set(tree.Filling{Over: true})
+	p.fill.set(keeper.Filling{Over: true})
 	p.t.examineFiles(ctx)
 	p.t.update(func(*rules.Session) { p.unsynced = true })
 	go p.syncFiles(p.t.host.ctx)
@@ -102,14 +102,15 @@ func (p *probation) endUnreleased(ctx context.Context) {
 
 // recordExit publishes that the released tree's root has exited.
 func (p *probation) recordExit(code *int, signal int) {
-	p.fill.set(tree.Filling{Over: true}) // nobody waits for its memory any more
 	p.t.log.Warn("released tree ended in probation", "signal", signal, "code", *cmp.Or(code, new(-1)))
 	var unfilled error
 	if p.fill.pending && signal == int(unix.SIGKILL) {
-		_, unfilled = p.t.reservation.Filler().Filling()
+		_, unfilled = p.t.reservation.Filling()
 	}
+	p.fill.set(keeper.Filling{Over: true}) // nobody waits for its memory any more
 	p.t.event("the service's main process has ended", func(st *rules.Session) {
-		if st.Passed(code, signal); unfilled != nil && errs.KindOf(unfilled) == errs.Failed {
+		st.Passed(code, signal)
+		if unfilled != nil && errs.KindOf(unfilled) == errs.Failed {
 			st.Error = unfilled.Error()
 		}
 	})
@@ -119,7 +120,7 @@ func (p *probation) recordExit(code *int, signal int) {
 // the source and its files are kept. If the flush fails, the tree is killed, and the files count as incomplete.
 func (p *probation) syncFiles(ctx context.Context) {
 	begun := time.Now()
-	err := p.t.reservation.Files().Sync(ctx)
+	err := p.t.reservation.Sync(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return // the next worker does it again

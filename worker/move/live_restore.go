@@ -13,7 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/worker/hooks"
-	"drover/worker/tree"
+	"drover/worker/restore"
 )
 
 // restorer has CRIU restore the tree. It starts CRIU during copying, which keeps CRIU's start-up out of the pause.
@@ -83,7 +83,7 @@ func (r *restorer) finish(ctx context.Context) error {
 	}
 	r.t.log.Info("tree rebuilt", "took", time.Since(begun))
 	if r.t.pid = r.hold.Pid(); r.in.datagrams != nil {
-		r.t.reservation.Process().ExpectDatagrams(*r.in.datagrams)
+		r.t.reservation.ExpectDatagrams(*r.in.datagrams)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		return errs.New(errs.Failed, "open images: %w", err)
 	}
 	defer dir.Close()
-	inherit, closeAll, err := openInherited(r.t.reservation.Process().Inherit())
+	inherit, closeAll, err := openInherited(r.t.reservation.Inherit())
 	if err != nil {
 		return err
 	}
@@ -111,9 +111,9 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 	}
 	defer closePidfd()
 	ctx = hooks.WithForecasts(ctx, r.in.forecasts)
-	options := r.t.reservation.Process().Options()
+	options := r.t.reservation.Options()
 	options.CarryTasks = !r.t.host.cfg.CRIUTasks
-	r.hold, err = r.t.reservation.Process().Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
+	r.hold, err = r.t.reservation.Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
 		Images: dir, Options: options, FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			if err := wait.On(ctx, complete); err != nil {
@@ -126,7 +126,7 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		},
 	})
 	if err != nil && ctx.Err() == nil && r.lazyMemory {
-		err = tree.WithFillerError(err, r.t.reservation.Filler().Filling)
+		err = restore.WithFillerError(err, r.t.reservation.Filling)
 	}
 	return errs.Wrap(err, "restore %s on %s", r.t.req.Spec.Name, r.t.host.cfg.Host)
 }

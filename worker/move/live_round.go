@@ -127,7 +127,7 @@ func (c *precopy) shape() (shape TreeShape) {
 		shape.Carried, shape.Rebuilt = c.forecaster.quiet, c.forecaster.quiet-c.forecaster.still
 	}
 	if c.memory.lazy() && c.forecaster.enabled() && !c.s.host.cfg.CRIUTasks {
-		shape.PlainThreads, shape.PlainForks = tasks.Estimate(pids, c.tree.Process().Options().NoRing)
+		shape.PlainThreads, shape.PlainForks = tasks.Estimate(pids, c.tree.Options().NoRing)
 	}
 	return shape
 }

@@ -14,7 +14,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/files/mirror"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // liveSource is the source's strategy in a live move. It copies memory and files while the tree runs (precopy), holds
@@ -34,13 +34,13 @@ type liveSource struct {
 	dump    *finalDump
 }
 
-func (l *liveSource) acquire(ctx context.Context) (tree.SourceTree, error) {
+func (l *liveSource) acquire(ctx context.Context) (*service.Source, error) {
 	s := l.src
-	return s.host.cfg.Trees.Acquire(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
+	return s.host.cfg.Services.Acquire(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 }
 
 func (l *liveSource) recovered(ctx context.Context, p *rules.Past) {
-	l.hold = l.src.tree.Process().Hold()
+	l.hold = l.src.tree.Hold()
 	if p.StaysFrozen() {
 		l.checkHold(ctx)
 		l.watchHold()
@@ -62,7 +62,7 @@ func (l *liveSource) dryRun(ctx context.Context) error { return l.precopy.dryRun
 // connect starts tracking dirty pages, opens the stream and creates the parts of a live move.
 func (l *liveSource) connect(ctx context.Context) (err error) {
 	s := l.src
-	if l.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree); err != nil {
+	if l.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree.Tree()); err != nil {
 		return errs.Wrap(err, "track dirty pages")
 	}
 	name := l.tracker.Name()
@@ -80,8 +80,8 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 	if s.req.Options.Tracker == "softdirty" && name != "softdirty" {
 		s.publish("using the tracker "+name+", because softdirty does not work on this host", func(*workerapi.SessionState) {})
 	}
-	l.memory = &memorySender{s: s.session, process: s.tree.Process(), out: s.out, pause: &s.pause, tracker: l.tracker}
-	l.gate = &connectionGate{s: s.session, network: s.tree.Network(), background: &s.ending}
+	l.memory = &memorySender{s: s.session, process: s.tree, out: s.out, pause: &s.pause, tracker: l.tracker}
+	l.gate = &connectionGate{s: s.session, network: s.tree, background: &s.ending}
 	l.precopy = &precopy{
 		s: s.session, limits: s.limits, tree: s.tree, out: s.out, priority: s.priority, memory: l.memory, files: s.files,
 		throttle: throttler{s: s.session}, forecaster: forecaster{s: s.session, tree: s.tree, out: s.out},
@@ -140,7 +140,7 @@ const (
 // freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
 func (l *liveSource) freeze(ctx context.Context) (err error) {
 	defer l.src.set.awaitVerdict(ctx)
-	l.src.tree.Process().HoldChecks(ctx) // before any gate is shut, because a running check may connect to another member
+	l.src.tree.HoldChecks(ctx) // before any gate is shut, because a running check may connect to another member
 	if err := l.src.set.wait(ctx, allGranted); err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 		if !errors.Is(err, engine.ErrMoment) || !l.memory.lazy() || try == freezeTries || !l.src.set.member.Again(allClear) { // a full dump has already streamed pages
 			return l.src.noteNotLive(ctx, err)
 		}
-		l.gate.divert(tree.Diversion.Requests)
+		l.gate.divert(service.Diversion.Requests)
 		l.src.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
 		if err := l.dump.early.wait(ctx); err != nil { // the stream has one writer at a time
 			return err

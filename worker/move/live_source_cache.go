@@ -13,7 +13,7 @@ import (
 	"drover/transfer"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // caching copies the source tree's memory into the page cache during probation, in case the workload moves back.
@@ -27,7 +27,7 @@ type caching struct {
 // startCaching caches the tree's pages, from the images and from the held tree. Pages not read by the end of
 // probation are not cached. It keeps to the CPU share for copying, but does not lower a single thread's priority: such
 // a thread would stall all others while it holds a lock or the runtime stops the world.
-func startCaching(s *session, images string, sourceTree tree.SourceTree) *caching {
+func startCaching(s *session, images string, sourceTree *service.Source) *caching {
 	ctx, stop := context.WithCancel(s.host.ctx)
 	c := &caching{cpu: s.host.cfg.CPU, stop: stop, over: make(chan struct{})}
 	c.entry = s.host.memory.Begin(s.req.Spec.Name, rules.Brings(migration.Commit, s.req.Epoch), stop)
@@ -54,7 +54,7 @@ func (c *caching) end() {
 
 // read collects the pages in the images in dir and those that the images omit, until room runs out or ctx is done. An
 // error explains why some are missing.
-func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTree) (*transfer.Kept, error) {
+func (c *caching) read(ctx context.Context, dir string, sourceTree *service.Source) (*transfer.Kept, error) {
 	spaces, err := image.Spaces(dir)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "read images: %w", err)
@@ -74,7 +74,7 @@ func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTr
 	if all == 0 { // CRIU streamed the memory, so no pagemap is here
 		return nil, nil
 	}
-	memory, err := sourceTree.Process().Memory()
+	memory, err := sourceTree.Memory()
 	if err != nil {
 		return nil, errs.Wrap(err, "open the service's memory")
 	}

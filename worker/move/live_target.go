@@ -50,7 +50,7 @@ func (l *liveTarget) work(ctx context.Context) error {
 	if err := l.barPorts(ctx); err != nil {
 		return err
 	}
-	in := &incoming{ctx: ctx, reservation: l.t.reservation, migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
+	in := &incoming{ctx: ctx, reservation: l.t.reservation, images: l.t.reservation.Images(), migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
 	in.shared, in.begun = NewSharedMemory(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean, in.shared.OwnIPC = l.lean, l.t.req.Inventory.OwnIPCNS
 	in.features, in.forecasts = l.t.host.cfg.connectionFeatures(), make(chan hooks.Forecast)
@@ -95,7 +95,7 @@ func (l *liveTarget) work(ctx context.Context) error {
 }
 
 func (l *liveTarget) resume(ctx context.Context, program rules.Program) {
-	l.restore.hold = l.t.reservation.Process().Hold()
+	l.restore.hold = l.t.reservation.Hold()
 	l.fill.resume()
 	l.t.tryAll(ctx, program)
 	if l.fill.pending && l.t.snapshot().Step == workerapi.StepReleased {

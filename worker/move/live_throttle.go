@@ -6,21 +6,22 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/keeper"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // throttler takes CPU time from a tree that dirties memory faster than it can be copied. It journals the throttle
 // first, so that a restarted worker can remove it.
 type throttler struct {
 	s         *session
-	throttle  tree.Throttle // nil unless the user allows throttling
-	journaled bool          // the journal records that a throttle may be active
+	throttle  keeper.Throttle // nil unless the user allows throttling
+	journaled bool            // the journal records that a throttle may be active
 }
 
 // prepare creates a throttle if the user allows one. Later percentages are relative to the tree's CPU use from now
 // on.
-func (t *throttler) prepare(process tree.SourceProcess, limits Limits) (err error) {
+func (t *throttler) prepare(process *service.Source, limits Limits) (err error) {
 	if limits.Throttle == 0 {
 		return nil
 	}

@@ -14,14 +14,14 @@ const askLocal = 0xfb
 func (f *fileSender) offerLocal(ctx context.Context) error {
 	target := f.s.req.Target.Host
 	if len(f.s.req.Inventory.Local) == 0 {
-		return f.tree.Files().OfferLocal(ctx, target, nil)
+		return f.tree.OfferLocal(ctx, target, nil)
 	}
 	conn, err := f.dial(ctx)
 	if err == nil {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		if _, err = conn.Write([]byte{askLocal}); err == nil {
-			err = f.tree.Files().OfferLocal(ctx, target, conn)
+			err = f.tree.OfferLocal(ctx, target, conn)
 		}
 	}
 	return errs.Wrap(err, "offer the local files to %s", target)

@@ -36,10 +36,10 @@ func TestATargetWhoseEngineDiesAtItsReleaseIsMadeDead(t *testing.T) {
 func TestASourceWhoseHostHasRebootedIsCommittedAndConfirmed(t *testing.T) {
 	p := newPair(t)
 	vacated := false
-	p.world.Before("alpha:vacate", func() { vacated = true })
+	p.world.Before("alpha:remove", func() { vacated = true })
 	p.upTo(migration.Held)
 	p.decide(p.target, migration.Commit)
-	p.alpha.Crash(name)
+	p.alpha.Crash()
 	p.restart("alpha")
 	p.decide(p.source, migration.Commit)
 	if vacated {
@@ -56,9 +56,9 @@ func TestASourceWhoseHostHasRebootedIsCommittedAndConfirmed(t *testing.T) {
 func TestATargetWhoseHostHasRebootedGivesThePlaceBack(t *testing.T) {
 	p := newPair(t)
 	vacated := false
-	p.world.Before("beta:vacate", func() { vacated = true })
+	p.world.Before("beta:remove", func() { vacated = true })
 	p.upTo(migration.Released)
-	p.beta.Crash(name)
+	p.beta.Crash()
 	p.restart("beta")
 	p.reclaimed()
 	if !vacated {
@@ -69,7 +69,7 @@ func TestATargetWhoseHostHasRebootedGivesThePlaceBack(t *testing.T) {
 func TestATargetThatFailedIsNotDeadBeforeItIsKilled(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Held)
-	p.world.Fail("beta:discard", errBroken)
+	p.world.Fail("beta:remove", errBroken)
 	p.world.Fail("beta:kill", errBroken)
 	p.beta.LoseHold(name)
 	p.await(p.target, workerapi.StepFailed)
@@ -82,7 +82,7 @@ func TestATargetThatFailedIsNotDeadBeforeItIsKilled(t *testing.T) {
 	if st := release(); st.NeverRan || st.ExitSignal != 0 {
 		t.Errorf("it cannot be killed, and is said to be dead: %+v", st)
 	}
-	p.world.Fail("beta:discard", nil)
+	p.world.Fail("beta:remove", nil)
 	p.world.Fail("beta:kill", nil)
 	if st := release(); !st.NeverRan {
 		t.Errorf("it has been killed, and is not said to have never run: %+v", st)

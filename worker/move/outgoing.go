@@ -70,7 +70,7 @@ func (s *source) newOutgoing(ctx, lifetime context.Context) (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.tree.Process().Options().ShadowStack}
+	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.tree.Options().ShadowStack}
 	lifetime, o.cut = context.WithCancel(lifetime)
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(lifetime, conn, transfer.SenderConfig{

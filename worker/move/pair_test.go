@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -20,11 +21,11 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	"drover/internal/protocol"
-	"drover/testenv/sessiontest"
+	"drover/testenv/fakehost"
 	"drover/testenv/testwait"
 	"drover/testenv/transfertest"
+	"drover/transfer/link"
 	workerapi "drover/worker/api"
 	"drover/worker/host/pace"
 	"drover/worker/move"
@@ -40,10 +41,10 @@ const (
 // pair is a source and a target host with a session registry each, joined in memory. It plays the coordinator.
 type pair struct {
 	t       *testing.T
-	world   *sessiontest.World
-	alpha   *sessiontest.Host // source
-	beta    *sessiontest.Host // target
-	tree    *sessiontest.Copy
+	world   *fakehost.World
+	alpha   *fakehost.Host // source
+	beta    *fakehost.Host // target
+	tree    *fakehost.Copy
 	dirs    map[string]string
 	logs    map[string]*journal.Journal
 	source  *move.Registry
@@ -58,8 +59,7 @@ type pair struct {
 	lazy    bool          // the engines can leave the memory out
 	still   time.Duration // see move.Config.StillFor
 	nice    *pace.Nice    // of copying
-	cold    coldSteps
-	images  string // where hosts look for images; "" is where they are
+	images  string        // where hosts look for images; "" is where they are
 
 	attached move.Attached // of workers that start from now on
 	log      *slog.Logger  // the same
@@ -72,32 +72,26 @@ func newPair(t *testing.T) *pair {
 
 func newPairWith(t *testing.T, stores move.Stores) *pair {
 	t.Helper()
-	p := &pair{stores: stores, t: t, world: sessiontest.NewWorld(), dirs: map[string]string{}, logs: map[string]*journal.Journal{}, id: id, lazy: true, network: transfertest.NewNetwork()}
+	p := &pair{stores: stores, t: t, world: fakehost.NewWorld(t), dirs: map[string]string{}, logs: map[string]*journal.Journal{}, id: id, lazy: true, network: transfertest.NewNetwork()}
 	p.free.Store(1 << 30)
 	for _, h := range []string{"alpha", "beta"} {
 		p.dirs[h] = t.TempDir()
 	}
-	p.alpha, p.beta = p.world.Host("alpha", p.dirs["alpha"]), p.world.Host("beta", p.dirs["beta"])
-	p.tree = p.alpha.Run(name, at)
+	p.alpha, p.beta = p.world.Host("alpha"), p.world.Host("beta")
 	p.source, p.target = p.worker("alpha", p.alpha), p.worker("beta", p.beta)
+	p.tree = p.alpha.Run(name, at)
 	p.serveChannels("alpha", func() *move.Registry { return p.source })
 	p.serveChannels("beta", func() *move.Registry { return p.target })
 	t.Cleanup(func() {
 		p.source.Close()
 		p.target.Close()
 		p.cut() // a channel whose first line is still on its way would outlive the test
-		for _, w := range p.world.Wrong() {
-			t.Errorf("two copies, or one risen from the dead: %s", w)
-		}
-		if t.Failed() {
-			t.Logf("steps: %v", p.world.Steps())
-		}
 	})
 	return p
 }
 
 // worker starts a host's worker: with the journal it left, if it ran before.
-func (p *pair) worker(host string, trees *sessiontest.Host) *move.Registry {
+func (p *pair) worker(host string, trees *fakehost.Host) *move.Registry {
 	p.t.Helper()
 	j, got, err := journal.Open(filepath.Join(p.dirs[host], "journal"))
 	if err != nil {
@@ -106,10 +100,10 @@ func (p *pair) worker(host string, trees *sessiontest.Host) *move.Registry {
 	p.logs[host] = j
 	p.t.Cleanup(func() { j.Close() })
 	r := move.New(move.Config{
-		Host: host, Boot: "now", Trees: coldHost{trees, &p.cold}, Journal: j, Tracker: sessiontest.Tracker, Images: cmp.Or(p.images, p.dirs[host]),
+		Host: host, Boot: "now", Services: trees.Open(p.log), Journal: j, Tracker: trees.Tracker, Images: cmp.Or(p.images, p.dirs[host]),
 		MemoryFree: func() (int64, error) { return p.free.Load(), nil }, Stores: p.stores, StillFor: p.still, Nice: p.nice, Attached: p.attached, Log: p.log,
-		Dial: func(ctx context.Context, _ string, to workerapi.Peer, sent pki.Transfer, _ string) (net.Conn, error) {
-			return p.dial(ctx, host, to, sent)
+		Dial: func(ctx context.Context, channel string, to workerapi.Peer, sent pki.Transfer, _ string) (net.Conn, error) {
+			return p.dial(ctx, host, channel, to, sent)
 		},
 	})
 	if err := r.Recover(p.t.Context(), got.Records); err != nil {
@@ -118,8 +112,8 @@ func (p *pair) worker(host string, trees *sessiontest.Host) *move.Registry {
 	return r
 }
 
-// serveChannels passes incoming page channels to a host's current worker. Each starts with a line that stands in for
-// the certificate which SSH would verify.
+// serveChannels passes incoming channels to a host's current worker. Each starts with two lines that stand in for its
+// type and for the certificate which SSH would verify.
 func (p *pair) serveChannels(host string, worker func() *move.Registry) {
 	l, err := p.network.Listen(host + ":7202")
 	if err != nil {
@@ -134,6 +128,7 @@ func (p *pair) serveChannels(host string, worker func() *move.Registry) {
 			}
 			go func() {
 				defer conn.Close()
+				channel := readLine(conn)
 				var sent pki.Transfer
 				if json.Unmarshal([]byte(readLine(conn)), &sent) != nil {
 					return
@@ -141,7 +136,11 @@ func (p *pair) serveChannels(host string, worker func() *move.Registry) {
 				p.mu.Lock()
 				taker := worker()
 				p.mu.Unlock()
-				taker.TakePages(context.Background(), sent, conn)
+				take := taker.TakePages
+				if channel == link.ChannelFiles {
+					take = taker.TakeFiles
+				}
+				take(context.Background(), sent, conn)
 			}()
 		}
 	}()
@@ -157,7 +156,7 @@ func readLine(r io.Reader) string {
 	}
 }
 
-func (p *pair) dial(ctx context.Context, from string, to workerapi.Peer, sent pki.Transfer) (net.Conn, error) {
+func (p *pair) dial(ctx context.Context, from, channel string, to workerapi.Peer, sent pki.Transfer) (net.Conn, error) {
 	text, err := json.Marshal(sent)
 	if err != nil {
 		return nil, err
@@ -166,7 +165,7 @@ func (p *pair) dial(ctx context.Context, from string, to workerapi.Peer, sent pk
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "%w", err)
 	}
-	if _, err = fmt.Fprintf(conn, "%s\n", text); err != nil { // as SSH's handshake fails
+	if _, err = fmt.Fprintf(conn, "%s\n%s\n", channel, text); err != nil { // as SSH's handshake fails
 		conn.Close()
 		return nil, errs.New(errs.Unavailable, "%w", err)
 	}
@@ -198,7 +197,7 @@ func (p *pair) restart(host string) {
 }
 
 func (p *pair) request(r migration.Role) workerapi.OpenRequest {
-	spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{"redis-server"}}
+	spec := fakehost.Spec(name)
 	req := workerapi.OpenRequest{
 		Migration: p.id, Role: r, Epoch: at, Boot: p.boot, Spec: spec,
 		Source: workerapi.Peer{Host: "alpha", Address: "alpha:7202"}, Target: workerapi.Peer{Host: "beta", Address: "beta:7202"},
@@ -309,8 +308,25 @@ func (p *pair) livesOnlyOn(host string) {
 	if run, live := p.world.Running(name), p.world.Living(name); !slices.Equal(run, []string{host}) || !slices.Equal(live, run) {
 		p.t.Errorf("it runs on %v and is on %v, want only %s", run, live, host)
 	}
-	h := map[string]*sessiontest.Host{"alpha": p.alpha, "beta": p.beta}[host]
+	h := map[string]*fakehost.Host{"alpha": p.alpha, "beta": p.beta}[host]
 	if h.Copy(name).Fenced() {
 		p.t.Errorf("its address on %s is still hidden", host)
 	}
+}
+
+// say replaces the output of the source's tree.
+func (p *pair) say(text string) {
+	if err := os.WriteFile(p.alpha.Output(name), []byte(text), 0o600); err != nil {
+		p.t.Error(err)
+	}
+}
+
+// outputOn returns the output that a host has of the tree.
+func (p *pair) outputOn(host string) string {
+	p.t.Helper()
+	text, err := os.ReadFile(map[string]*fakehost.Host{"alpha": p.alpha, "beta": p.beta}[host].Output(name))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return string(text)
 }

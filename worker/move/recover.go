@@ -14,7 +14,7 @@ import (
 	"drover/worker/files"
 	"drover/worker/move/journal"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // takeUpWithin is how long Recover waits for sessions. Slower ones continue in the background.
@@ -86,7 +86,7 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	retry(r.ctx, 0, func() (over bool) {
 		ctx, cancel := context.WithTimeout(r.ctx, actTimeout)
 		defer cancel()
-		sourceTree, reservation, err := r.cfg.Trees.Find(ctx, p.Req.Migration)
+		sourceTree, reservation, err := r.cfg.Services.Find(ctx, p.Req.Migration)
 		if err == nil || errs.KindOf(err) == errs.NotFound {
 			r.takeUpFound(s, p, sourceTree, reservation)
 			return true
@@ -110,7 +110,7 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 }
 
 // takeUpFound recovers a session from its tree or reservation (nil if gone), and carries out any pending verdict.
-func (r *Registry) takeUpFound(s *session, p *rules.Past, sourceTree tree.SourceTree, reservation tree.Reservation) {
+func (r *Registry) takeUpFound(s *session, p *rules.Past, sourceTree *service.Source, reservation *service.Reservation) {
 	ctx, free, err := s.beginAction(r.ctx)
 	if err != nil { // the worker is shutting down
 		return
@@ -155,13 +155,13 @@ func (r *Registry) compact() error {
 }
 
 // takeUp derives the session's side and state from its history and from what the keeper holds.
-func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.SourceTree, reservation tree.Reservation) {
+func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree *service.Source, reservation *service.Reservation) {
 	var found rules.Found
 	switch {
 	case p.Req.Role == migration.Source && sourceTree != nil:
-		found = rules.Found{Tree: true, Hold: sourceTree.Process().Hold() != nil}
+		found = rules.Found{Tree: true, Hold: sourceTree.Hold() != nil}
 	case p.Req.Role == migration.Target && reservation != nil:
-		found = rules.Found{Tree: true, Hold: reservation.Process().Hold() != nil}
+		found = rules.Found{Tree: true, Hold: reservation.Hold() != nil}
 	}
 	up := rules.TakeUp(p, found)
 	s.update(func(st *rules.Session) {
@@ -175,7 +175,7 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.Sou
 	case !found.Tree:
 		s.side = gone{s}
 		if p.MayHaveRun() {
-			left := s.host.cfg.Trees.Remnants().Files(p.Req.Migration)
+			left := s.host.cfg.Services.FilesState(p.Req.Migration)
 			s.update(func(st *rules.Session) { st.Files = left })
 		}
 	case p.Req.Role == migration.Source:
@@ -200,7 +200,7 @@ func (s *session) why(w rules.Why) *errs.Error {
 	return err
 }
 
-func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p *rules.Past, program rules.Program) {
+func resumeSource(ctx context.Context, s *session, sourceTree *service.Source, p *rules.Past, program rules.Program) {
 	src := newSource(s)
 	src.tree = sourceTree
 	src.strategy.recovered(ctx, p)
@@ -224,7 +224,7 @@ func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p
 // resume removes any throttle and runs the source's recovery program.
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // the tree was not dumped yet, so at most the throttle has frozen it
-		if err := s.tree.Process().Unthrottle(p.Throttled.Before); err != nil {
+		if err := s.tree.Unthrottle(p.Throttled.Before); err != nil {
 			return errs.Wrap(err, "remove the service's throttle")
 		}
 		p.Throttled = nil
@@ -269,7 +269,7 @@ func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
 	}
 }
 
-func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation, p *rules.Past, program rules.Program) {
+func resumeTarget(ctx context.Context, s *session, reservation *service.Reservation, p *rules.Past, program rules.Program) {
 	t := newTarget(s)
 	t.reservation = reservation
 	if p.Held != nil {
@@ -294,19 +294,19 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 		g.publishStep(op, g.recoveryNote)
 		return nil
 	case rules.DropImages: // the images have gone with the host's memory
-		return g.host.cfg.Trees.Remnants().Stay(ctx, g.req.Migration)
+		return g.host.cfg.Services.Stay(ctx, g.req.Migration)
 	case rules.Discard, rules.Leave:
 		if g.mayHaveWritten() {
-			if err := g.host.cfg.Trees.Remnants().SetAside(ctx, g.req.Migration); err != nil {
+			if err := g.host.cfg.Services.SetFilesAside(ctx, g.req.Migration); err != nil {
 				return err
 			}
 		}
-		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)
+		return g.host.cfg.Services.Vacate(ctx, g.req.Migration)
 	case rules.Return:
-		if err := g.host.cfg.Trees.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {
+		if err := g.host.cfg.Services.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {
 			return err
 		}
-		return g.host.cfg.Trees.Resign(ctx, g.req.Migration)
+		return g.host.cfg.Services.Resign(ctx, g.req.Migration)
 	}
 	return errs.New(errs.Failed, "nothing of migration %s is left here to %s", g.req.Migration, op)
 }

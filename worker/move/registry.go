@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"drover/engine"
 	"drover/engine/inject"
 	"drover/engine/track"
 	"drover/internal/crypto/pki"
@@ -21,7 +22,7 @@ import (
 	"drover/worker/host/pace"
 	"drover/worker/move/journal"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // endedKept is how many ended sessions are kept, so that a late retry still gets its answer.
@@ -29,10 +30,10 @@ const endedKept = 128
 
 // Config is what a Registry needs of its host.
 type Config struct {
-	Host    string // this host's name
-	Boot    string // its boot id, "" if it is not known
-	Trees   tree.Host
-	Journal *journal.Journal
+	Host     string // this host's name
+	Boot     string // its boot id, "" if it is not known
+	Services *service.Host
+	Journal  *journal.Journal
 	// Attached is nil on a host that moves no start files and jobs.
 	Attached Attached
 	// SameClients fails if the firewall no longer does what an inventory says. It may be nil.
@@ -41,7 +42,7 @@ type Config struct {
 	// (OpenRequest.Permit), bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)
 	// Tracker makes the tracker of that name ("" chooses the best one) for a tree; dir is an empty directory in memory.
-	Tracker func(ctx context.Context, name string, sourceTree tree.SourceTree) (track.Tracker, error)
+	Tracker func(ctx context.Context, name string, t engine.Tree) (track.Tracker, error)
 	// Images is a directory in memory (tmpfs), 0700, for the images of sources.
 	Images string
 	// MemoryFree returns the bytes of memory available for trees. Reservations are not subtracted.

@@ -63,7 +63,7 @@ func TestASourceThatCannotRemoveItsImagesSaysAllTheSameThatItFailed(t *testing.T
 
 // A tree that cannot be resumed does not block the others, and is retried with or without a verdict.
 func TestATreeThatCannotBeTakenUpKeepsNoWorkerFromTheOthers(t *testing.T) {
-	for _, step := range []string{"unfence", "thaw", "return"} {
+	for _, step := range []string{"unfence", "thaw", "forget"} {
 		for _, verdict := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, verdict %t", step, verdict), func(t *testing.T) {
 				p := newPair(t)
@@ -92,19 +92,6 @@ func TestATreeThatCannotBeTakenUpKeepsNoWorkerFromTheOthers(t *testing.T) {
 			})
 		}
 	}
-	t.Run("freeze", func(t *testing.T) {
-		p := newPair(t)
-		p.upTo(migration.Held)
-		p.alpha.LoseKeeper(name)
-		p.world.Fail("alpha:freeze", errBroken)
-		p.restart("alpha")
-		if st := p.state(p.source); st.Step != workerapi.StepFailed {
-			t.Errorf("after the restart it is %s: %s", st.Step, st.Error)
-		}
-		p.world.Fail("alpha:freeze", nil)
-		p.abort()
-		p.livesOnlyOn("alpha")
-	})
 }
 
 // A full disk, say.
@@ -158,9 +145,9 @@ func TestAVerdictThatWasTakenIsCarriedOutAfterTheRestart(t *testing.T) {
 	}{
 		{"alpha", "alpha:hold-abort", migration.Abort, "alpha"},
 		{"alpha", "alpha:thaw", migration.Abort, "alpha"},
-		{"beta", "beta:discard", migration.Abort, "alpha"},
+		{"beta", "beta:remove", migration.Abort, "alpha"},
 		{"beta", "beta:hold-commit", migration.Commit, "beta"},
-		{"beta", "beta:accept", migration.Commit, "beta"},
+		{"beta", "beta:unfence", migration.Commit, "beta"},
 	} {
 		t.Run(c.step, func(t *testing.T) {
 			p := newPair(t)
@@ -353,7 +340,7 @@ func TestARestartRemovesTheImagesOfATreeThatHasLeft(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Released)
 	p.decide(p.source, migration.Commit)
-	p.world.Before("alpha:leave", func() { p.logs["alpha"].Close() }) // what it does from then on is not remembered
+	p.world.Before("alpha:remove", func() { p.logs["alpha"].Close() }) // what it does from then on is not remembered
 	if _, err := p.source.Confirm(t.Context(), p.id, at+1); err == nil {
 		t.Fatal("the end was written into a closed journal")
 	}

@@ -8,7 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/model/migration"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // In a mixed set some members move live and the others cold.
@@ -55,7 +55,7 @@ func (c *coldSource) stopBesideLive(ctx context.Context, stop func() error) erro
 		return err
 	}
 	if c.src.lendsAddress() && c.src.req.Spec.Network == "" { // in a cluster network they would wait for a restore
-		c.gate = &connectionGate{s: c.src.session, network: c.src.tree.Network(), background: &c.src.ending}
+		c.gate = &connectionGate{s: c.src.session, network: c.src.tree, background: &c.src.ending}
 		c.gate.holdRequests()
 	}
 	if err := set.stopInOrder(ctx, stop); err != nil {
@@ -77,9 +77,9 @@ func (c *coldSource) fenceForLive(ctx context.Context) error {
 		return err
 	}
 	if c.gate != nil {
-		c.gate.divert(tree.Diversion.All)
+		c.gate.divert(service.Diversion.All)
 	}
-	return c.src.tree.Network().Fence(ctx)
+	return c.src.tree.Fence(ctx)
 }
 
 // barPorts keeps clients from the ports that a live member has at its host's addresses, until awaitCold.
@@ -88,7 +88,7 @@ func (l *liveTarget) barPorts(ctx context.Context) error {
 	if !l.t.isMixed() || len(ports) == 0 || l.t.req.Spec.HasOwnNetwork() {
 		return nil
 	}
-	return l.t.reservation.Process().Bar(ctx, ports)
+	return l.t.reservation.Bar(ctx, ports)
 }
 
 // heldForColdWithin is how long a live member stays held for cold ones that it is not known to need. One of them may need it.
@@ -129,7 +129,7 @@ func (l *liveTarget) awaitCold(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := l.t.reservation.Process().Unbar(); err != nil {
+	if err := l.t.reservation.Unbar(); err != nil {
 		return err
 	}
 	l.letClientsIn(ctx)

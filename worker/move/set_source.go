@@ -10,13 +10,13 @@ import (
 	"drover/internal/linux/proc"
 	"drover/worker/barrier"
 	"drover/worker/network/sockets"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // sourceSet keeps a source in step with the other members of its set. For a tree that moves alone it never waits.
 type sourceSet struct {
 	s    *session
-	tree tree.SourceTree
+	tree *service.Source
 
 	member        *barrier.Member     // nil if the tree moves alone
 	order         sockets.FreezeOrder // the order in which the members freeze
@@ -33,7 +33,7 @@ func (set *sourceSet) shareVolumes(ctx context.Context) error {
 	if set.sharesVolumes = c != nil; !set.sharesVolumes {
 		return err
 	}
-	return set.tree.Files().ShareVolumes(ctx, c)
+	return set.tree.ShareVolumes(ctx, c)
 }
 
 // wait blocks until all members have reached p. If one of them repeats its freeze, the error makes this one do so too.

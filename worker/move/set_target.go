@@ -96,7 +96,7 @@ func (set *targetSet) waitStaged(ctx context.Context) (release func(), err error
 		return release, err
 	}
 	if set.t.req.Spec.Traits().SetNetwork {
-		own.NetNS = set.t.reservation.Process().NetNS()
+		own.NetNS = set.t.reservation.NetNS()
 	}
 	type connected struct {
 		sockets.PairSockets

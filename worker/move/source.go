@@ -14,7 +14,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // source is the side that has the tree. It gives the tree up only on a verdict. It does what live and cold moves have
@@ -25,7 +25,7 @@ type source struct {
 	limits   Limits
 	final    migration.FinalState
 	dir      string // this migration's images, on tmpfs
-	tree     tree.SourceTree
+	tree     *service.Source
 	pacer    pacer
 	pause    pauseTimer
 
@@ -45,7 +45,7 @@ type source struct {
 // sourceStrategy is what a source does differently in a live move (liveSource) and a cold one (coldSource).
 type sourceStrategy interface {
 	// acquire takes the tree from its host for this migration.
-	acquire(ctx context.Context) (tree.SourceTree, error)
+	acquire(ctx context.Context) (*service.Source, error)
 	// recovered is called in place of acquire when a restarted worker has found the tree.
 	recovered(ctx context.Context, p *rules.Past)
 	// connect prepares for copying. It calls source.openStream.
@@ -89,10 +89,10 @@ func (s *source) acquire(ctx context.Context) (err error) {
 	if s.tree, err = s.strategy.acquire(ctx); err != nil {
 		return errs.Wrap(err, "acquire the service for the migration")
 	}
-	if err := s.tree.Files().CheckNamed(s.req.Spec.Named()); err != nil {
+	if err := s.tree.CheckNamed(s.req.Spec.Named()); err != nil {
 		return err
 	}
-	return s.tree.Files().AddFound(ctx, s.req.Spec.Found())
+	return s.tree.AddFound(ctx, s.req.Spec.Found())
 }
 
 // connect checks that the tree is in the state in which its move was admitted, and connects to the target.
@@ -213,9 +213,9 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	switch op {
 	case rules.Unfence:
-		err = s.tree.Network().Unfence(ctx)
+		err = s.tree.Unfence(ctx)
 	case rules.Thaw:
-		if err = s.tree.Process().Thaw(ctx); err == nil {
+		if err = s.tree.Thaw(ctx); err == nil {
 			s.update(func(*rules.Session) { s.thawedAt = time.Now() })
 		}
 	case rules.Return:
@@ -223,11 +223,11 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
 		err = s.strategy.giveBack(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.Kill:
-		err = s.tree.Process().Engine().Kill(ctx, s.tree.Tree())
+		err = s.tree.Engine().Kill(ctx, s.tree.Tree())
 	case rules.Freeze:
-		err = s.tree.Process().Freeze(ctx)
+		err = s.tree.Freeze(ctx)
 	case rules.Fence:
-		err = s.tree.Network().Fence(ctx)
+		err = s.tree.Fence(ctx)
 	case rules.Leave:
 		s.ending.Wait()
 		if s.snapshot().Kept {

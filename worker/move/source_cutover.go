@@ -11,7 +11,7 @@ import (
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/restore"
 )
 
 // sendsWithin is how long sending a frozen tree may stall before the cut-over is cancelled.
@@ -59,7 +59,7 @@ func (s *source) finish(ctx context.Context, caughtUp []workerapi.Round) error {
 	s.finalRound(at, caughtUp)
 	s.pause.finishing.Store(true)
 	status := sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.priority.sentAt)}
-	if waiting := s.tree.Network().Datagrams(); waiting.Count > 0 {
+	if waiting := s.tree.Datagrams(); waiting.Count > 0 {
 		status.Datagrams = &waiting
 	}
 	digest, err := s.out.finish(ctx, status)
@@ -87,7 +87,7 @@ func (s *source) finalRound(frozenAt time.Time, caughtUp []workerapi.Round) {
 
 // watchSending cancels the cut-over if the target stops acknowledging pending data.
 func (s *source) watchSending(ctx context.Context) {
-	var still tree.Stillness
+	var still restore.Stillness
 	within := s.host.stillFor(sendsWithin)
 	for wait.Sleep(ctx, pollRunning) {
 		beats := uint64(0)

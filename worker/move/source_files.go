@@ -12,15 +12,16 @@ import (
 	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
+	"drover/worker/attached"
 	"drover/worker/files/mirror"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // fileSender copies the tree's files to the target in passes, each of which sends what has changed since the last. Before
 // the first pass it settles with the target what needs sending, over file channels (ask, wanted.go, container.go).
 type fileSender struct {
 	s     *session
-	tree  tree.SourceTree
+	tree  *service.Source
 	out   *outgoing
 	pacer *pacer
 	pause *pauseTimer
@@ -28,8 +29,8 @@ type fileSender struct {
 	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
 	// attachedAt is when the start files were sent. It is zero if they need not be sent again before the pause.
 	attachedAt time.Time
-	firewallAt time.Time           // when the rounds began; zero once the firewall needs no check
-	startFiles tree.SentStartFiles // nil if none were sent
+	firewallAt time.Time            // when the rounds began; zero once the firewall needs no check
+	startFiles *attached.SentBundle // nil if none were sent
 }
 
 // dial opens a file channel to the target. Each channel carries one request.
@@ -55,7 +56,7 @@ func (f *fileSender) ask(ctx context.Context) {
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		has, err := f.tree.Files().Ask(ctx, f.reserveDigests, conn)
+		has, err := f.tree.Ask(ctx, f.reserveDigests, conn)
 		f.s.host.memory.Repay(f.s.req.Migration)
 		if err != nil {
 			f.s.log.Warn("the target has not said which files it has", "error", err)
@@ -84,7 +85,7 @@ func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (FilesCo
 			return FilesCost{}, err
 		}
 	}
-	m := f.tree.Files()
+	m := f.tree
 	if pass.When == mirror.Running {
 		if _, err := m.Tmpfs(); err != nil {
 			return FilesCost{}, err
@@ -127,7 +128,7 @@ func (f *fileSender) sendLast(ctx context.Context, when mirror.When, since time.
 
 // sameTmpfs fails the dump if the frozen tree's tmpfs mounts differ from those in the dump's options.
 func (f *fileSender) sameTmpfs() error {
-	changed, err := f.tree.Files().Tmpfs()
+	changed, err := f.tree.Tmpfs()
 	if err == nil && changed {
 		err = errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
 			WithNext("try again")

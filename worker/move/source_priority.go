@@ -5,13 +5,13 @@ import (
 
 	"drover/internal/model/migration"
 	"drover/worker/host/pace"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // sourcePriority decides how hard copying competes with other programs for the CPU. The target follows the source.
 type sourcePriority struct {
 	s     *session
-	tree  tree.SourceTree
+	tree  *service.Source
 	out   *outgoing
 	pacer *pacer
 

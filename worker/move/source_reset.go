@@ -27,7 +27,7 @@ func (s *source) resetConnections() {
 		}
 	}
 	if s.tree != nil {
-		if err := s.tree.Network().Committed(); err != nil {
+		if err := s.tree.Committed(); err != nil {
 			s.log.Warn("new clients of the old address wait in vain", "error", err)
 		}
 	}
@@ -48,9 +48,9 @@ func (s *source) silenceConnections() {
 func (s *source) takeBack() {
 	if s.tree != nil {
 		if s.currentRuling().Verdict != migration.Reclaim {
-			s.tree.Network().Aborted()
+			s.tree.Aborted()
 		}
-		if err := s.tree.Network().TakeBack(); err != nil {
+		if err := s.tree.TakeBack(); err != nil {
 			s.log.Error("clients may not reach a tree that runs again", "error", err)
 		}
 	}

@@ -37,7 +37,7 @@ func TestARoundThatHoldsUpAGrantedFreezeIsLoggedWithItsStack(t *testing.T) {
 		wait.For(15 * time.Second)
 		close(ends)
 		p.await(p.source, workerapi.StepStaged)
-		for _, words := range []string{"a round has not ended since the freeze was granted", "sessiontest.(*tracker).Round"} {
+		for _, words := range []string{"a round has not ended since the freeze was granted", "fakehost.(*tracker).Round"} {
 			if !strings.Contains(said.String(), words) {
 				t.Errorf("the log lacks %q:\n%s", words, &said)
 			}

@@ -13,7 +13,7 @@ import (
 	"drover/worker/files"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // target is the side that receives the tree. It lets the tree run only on a verdict. It does what live and cold moves
@@ -22,7 +22,7 @@ type target struct {
 	*session
 	strategy      targetStrategy
 	final         migration.FinalState
-	reservation   tree.Reservation
+	reservation   *service.Reservation
 	sharesVolumes bool  // the tree has volumes in common with other members of its set
 	pacer         pacer // active until the verdict
 
@@ -89,7 +89,7 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 			return errs.Wrap(err, "accept the service")
 		}
 	case rules.Kill:
-		return t.reservation.Process().Kill(ctx)
+		return t.reservation.Kill(ctx)
 	case rules.DropImages: // the tree no longer needs them
 		t.host.memory.Release(t.req.Migration) // a tree that has died may not have got all its memory
 		return errors.Join(t.reservation.Keep(ctx), removeImages(t.reservation.Images()))
@@ -117,13 +117,13 @@ func (t *target) reserve(ctx context.Context) (err error) {
 }
 
 // makeReservation calls Reserve with the volumes that the tree shares with other members of its set.
-func (t *target) makeReservation(ctx context.Context) (tree.Reservation, error) {
+func (t *target) makeReservation(ctx context.Context) (*service.Reservation, error) {
 	c, err := t.commonVolumes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	t.sharesVolumes = c != nil
-	return t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration, c)
+	return t.host.cfg.Services.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration, c)
 }
 
 // setPriority applies the priority that the source sent.

@@ -72,7 +72,7 @@ func TestAnAbortGivesTheTreeItsTimeBack(t *testing.T) {
 	p.open()
 	p.await(p.source, workerapi.StepReady)
 	p.abort()
-	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:thaw", "alpha:return")
+	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:thaw", "alpha:forget")
 	p.livesOnlyOn("alpha")
 	p.nothingIsClaimed()
 }
@@ -99,7 +99,7 @@ func TestAWorkerThatComesBackUndoesAThrottle(t *testing.T) {
 	p.open()
 	p.await(p.source, workerapi.StepReady)
 	p.restart("alpha")
-	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:unthrottle-as-before", "alpha:thaw", "alpha:return")
+	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:unthrottle-as-before", "alpha:thaw", "alpha:forget")
 	p.abort()
 	p.livesOnlyOn("alpha")
 	p.nothingIsClaimed()

@@ -23,7 +23,7 @@ func (t *target) examineFiles(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchWithin)
 	defer cancel()
-	changed, err := t.host.cfg.Trees.Remnants().Changed(ctx, t.req.Migration, t.heldAt)
+	changed, err := t.host.cfg.Services.FilesChanged(ctx, t.req.Migration, t.heldAt)
 	if err != nil {
 		t.log.Error("the files of a tree that has ended are not all there", "error", err)
 		t.update(func(st *rules.Session) { st.Files = workerapi.FilesIncomplete })
@@ -70,12 +70,12 @@ func (t *target) setFilesAside(ctx context.Context) error {
 	if !t.mayHaveWritten() {
 		return nil
 	}
-	if err := t.reservation.Process().Kill(ctx); err != nil {
+	if err := t.reservation.Kill(ctx); err != nil {
 		return err
 	}
 	t.examineFiles(ctx)
 	if !t.mayHaveWritten() {
 		return nil
 	}
-	return t.host.cfg.Trees.Remnants().SetAside(ctx, t.req.Migration)
+	return t.host.cfg.Services.SetFilesAside(ctx, t.req.Migration)
 }

@@ -8,7 +8,7 @@ import (
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/move/rules"
-	"drover/worker/tree"
+	"drover/worker/service"
 )
 
 // findEvery is the polling interval of findUnknown.
@@ -19,7 +19,7 @@ const findEvery = 2 * time.Second
 // frozen until it arrives.
 func (r *Registry) findUnknown() {
 	retry(r.ctx, 0, func() (over bool) {
-		for _, part := range r.cfg.Trees.Parts(r.ctx) {
+		for _, part := range r.cfg.Services.Parts(r.ctx) {
 			if _, err := r.find(part.Migration); err == nil {
 				continue
 			}
@@ -29,7 +29,7 @@ func (r *Registry) findUnknown() {
 	})
 }
 
-func (r *Registry) takeUpUnknown(part tree.Part) {
+func (r *Registry) takeUpUnknown(part service.Part) {
 	here := workerapi.Peer{Host: r.cfg.Host}
 	u := rules.Unknown{Req: workerapi.OpenRequest{Migration: part.Migration, Role: part.Role, Epoch: part.Epoch, Spec: part.Spec}}
 	if part.Cold {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"drover/internal/model/migration"
-	"drover/testenv/sessiontest"
+	"drover/testenv/fakehost"
 )
 
 // loseJournal restarts the source's worker without its journal.
@@ -26,11 +26,11 @@ func TestATreeThatNobodyKnowsToBeLentIsGivenBack(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		t.Run(fmt.Sprintf("the worker restarts: %t", restarts), func(t *testing.T) {
 			p := newPair(t)
-			p.world.Fail("alpha:return", errBroken)
+			p.world.Fail("alpha:forget", errBroken)
 			if _, err := p.source.Open(t.Context(), p.request(migration.Source)); err == nil { // the target has not been opened: it takes no pages
 				t.Fatal("it was opened")
 			}
-			p.world.Fail("alpha:return", nil)
+			p.world.Fail("alpha:forget", nil)
 			if restarts {
 				p.restart("alpha")
 			}
@@ -50,7 +50,7 @@ func TestAFrozenTreeWithoutAJournalWaitsForItsVerdict(t *testing.T) {
 			p.upTo(migration.Held)
 			p.loseJournal()
 			for range 2 { // from then on the journal knows what was found
-				if p.tree.State() == sessiontest.Running {
+				if p.tree.State() == fakehost.Running {
 					t.Fatal("it runs without a verdict")
 				}
 				p.restart("alpha")

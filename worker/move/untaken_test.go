@@ -8,7 +8,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/testenv/sessiontest"
+	"drover/testenv/fakehost"
 	"drover/testenv/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/move"
@@ -67,7 +67,7 @@ func (p *pair) registry(host string) *move.Registry {
 var roles = map[string]migration.Role{"alpha": migration.Source, "beta": migration.Target}
 
 // openOther runs another workload on alpha and opens a migration of it to beta.
-func (p *pair) openOther(workload string, id migration.ID) *sessiontest.Copy {
+func (p *pair) openOther(workload string, id migration.ID) *fakehost.Copy {
 	p.t.Helper()
 	tree := p.alpha.Run(workload, at)
 	for _, host := range []string{"beta", "alpha"} {
@@ -87,7 +87,7 @@ func TestATreeWhoseKeeperDoesNotAnswerIsTakenUpWhenItDoes(t *testing.T) {
 			t.Run(host+" "+string(v), func(t *testing.T) {
 				p := newPair(t)
 				p.upTo(migration.Held)
-				p.world.Fail(host+":find "+name, errMute)
+				p.world.Fail(host+":spawn "+name, errMute)
 				p.restart(host)
 				p.saysNotNow(p.registry(host), role)
 				if run, held := p.world.Running(name), p.world.Held(name); len(run) > 0 || !slices.Equal(held, []string{"alpha", "beta"}) {
@@ -95,7 +95,7 @@ func TestATreeWhoseKeeperDoesNotAnswerIsTakenUpWhenItDoes(t *testing.T) {
 				}
 				p.restart(host) // which changes nothing
 				p.saysNotNow(p.registry(host), role)
-				p.world.Fail(host+":find "+name, nil)
+				p.world.Fail(host+":spawn "+name, nil)
 				p.recoveryNote(p.registry(host))
 				p.carryOut(v)
 			})
@@ -106,15 +106,15 @@ func TestATreeWhoseKeeperDoesNotAnswerIsTakenUpWhenItDoes(t *testing.T) {
 func TestAVerdictThatHadComeIsCarriedOutWhenTheKeeperAnswers(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Held)
-	p.world.Fail("beta:accept", errBroken)
+	p.world.Fail("beta:unfence", errBroken)
 	if _, err := p.target.Decide(t.Context(), id, migration.Commit, at+1); err == nil {
 		t.Fatal("it was released")
 	}
-	p.world.Fail("beta:accept", nil)
-	p.world.Fail("beta:find "+name, errMute)
+	p.world.Fail("beta:unfence", nil)
+	p.world.Fail("beta:spawn "+name, errMute)
 	p.restart("beta")
 	p.saysNotNow(p.target, migration.Target)
-	p.world.Fail("beta:find "+name, nil)
+	p.world.Fail("beta:spawn "+name, nil)
 	p.recoveryNote(p.target)
 	if st := p.state(p.target); st.Step != workerapi.StepReleased || !st.Alive {
 		t.Errorf("the target is %s, alive %v: %s", st.Step, st.Alive, st.Error)
@@ -130,7 +130,7 @@ func TestAKeeperThatDoesNotAnswerKeepsNoOtherTreeWaiting(t *testing.T) {
 	p.upTo(migration.Held)
 	other := p.openOther("other", "m-2")
 	answers := make(chan struct{})
-	p.world.Before("alpha:find "+name, func() { <-answers })
+	p.world.Before("alpha:spawn "+name, func() { <-answers })
 	p.restart("alpha")
 	if _, err := p.source.Session(t.Context(), p.id); errs.KindOf(err) != errs.Unavailable {
 		t.Errorf("the one that waits: %v", err)
@@ -149,7 +149,7 @@ func TestAKeeperThatDoesNotAnswerKeepsNoOtherTreeWaiting(t *testing.T) {
 func TestAWorkerTakesUpSeveralMigrations(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Held)
-	others := map[migration.ID]*sessiontest.Copy{}
+	others := map[migration.ID]*fakehost.Copy{}
 	for i := range 5 {
 		other := migration.ID(fmt.Sprintf("m-%d", 2+i))
 		others[other] = p.openOther(fmt.Sprintf("other-%d", i), other)
@@ -165,7 +165,7 @@ func TestAWorkerTakesUpSeveralMigrations(t *testing.T) {
 				t.Errorf("migration %s of %s on %s is %s: %v", other, tree.Workload, host, st.Step, err)
 			}
 		}
-		if run := p.world.Living(tree.Workload); tree.State() != sessiontest.Running || !slices.Equal(run, []string{"alpha"}) {
+		if run := p.world.Living(tree.Workload); tree.State() != fakehost.Running || !slices.Equal(run, []string{"alpha"}) {
 			t.Errorf("%s is %s on alpha, and lives on %v", tree.Workload, tree.State(), run)
 		}
 	}

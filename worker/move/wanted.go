@@ -41,7 +41,7 @@ func (f *fileSender) supply(ctx context.Context) error {
 	case len(w.Programs) > 0:
 		f.s.publish(fmt.Sprintf("sending %d of the service's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
-	return f.tree.Files().Supply(ctx, w)
+	return f.tree.Supply(ctx, w)
 }
 
 // wanted asks the target what it wants.
@@ -62,7 +62,7 @@ func (f *fileSender) wanted(ctx context.Context) (w workerapi.Wanted, err error)
 func (t *target) answerFiles(ctx context.Context, conn io.ReadWriter) error {
 	in := bufio.NewReader(conn)
 	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
-		return json.NewEncoder(conn).Encode(t.reservation.Files().Wanted())
+		return json.NewEncoder(conn).Encode(t.reservation.Wanted())
 	}
 	if first, err := in.Peek(1); err == nil && (first[0] == askImage || first[0] == askRecords) {
 		about, _ := in.ReadByte() // cannot fail after Peek
@@ -74,7 +74,7 @@ func (t *target) answerFiles(ctx context.Context, conn io.ReadWriter) error {
 	}
 	if first, err := in.Peek(1); err == nil && first[0] == askLocal {
 		_, _ = in.Discard(1) // cannot fail after Peek
-		return t.reservation.Files().TakeLocal(ctx, t.req.Inventory, readWriter{in, conn})
+		return t.reservation.TakeLocal(ctx, t.req.Inventory, readWriter{in, conn})
 	}
-	return t.reservation.Files().Tell(ctx, readWriter{in, conn})
+	return t.reservation.Tell(ctx, readWriter{in, conn})
 }

@@ -24,7 +24,7 @@ import (
 // local programs: CRIU removes existing sockets that have the same names as the tree's. The layers live in the keeper's
 // mount namespace and end with it. Where an overlay is impossible, the mount is read-only. Cover returns the external
 // mounts for the engine, also those of shared volumes, which volumeKey names.
-func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec, volumeKey func(int) string) (external []string, err error) {
+func (h *Host) Cover(ctx context.Context, k keeper.Keeper, s workload.Spec, volumeKey func(int) string) (external []string, err error) {
 	paths, err := h.Sees(s)
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 	"drover/worker/files/startfiles"
 	"drover/worker/host/accounts"
 	"drover/worker/host/mounts"
+	"drover/worker/keeper"
 	"drover/worker/network"
 	"drover/worker/network/address"
 	"drover/worker/network/routed"
@@ -69,6 +70,9 @@ type Host struct {
 	// replace dir with a discovered directory. Both may be nil.
 	Wants  func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
 	Vacant func(ctx context.Context, dir string) error
+	// NewKeeper and NewAddress replace the real ones in tests of moves. Both may be nil.
+	NewKeeper  func(name string) keeper.Keeper
+	NewAddress func(workload.Spec) address.Address
 	// Go runs work in the background, until the worker ends.
 	Go func(work func(context.Context))
 	// LeavesNetwork is called before a workload's network namespace is deleted.
@@ -93,7 +97,7 @@ func (h *Host) Address(s workload.Spec) address.Address { return h.AddressHost()
 
 // AddressHost returns what the addresses need of this host.
 func (h *Host) AddressHost() address.Host {
-	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go}
+	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go, New: h.NewAddress}
 }
 
 // AddressFree refuses a workload whose address this host or another machine in its network has already. A tree in the

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/worker/files"
 	"drover/worker/keeper"
@@ -22,8 +21,11 @@ func (h *Host) KeeperDir(name string) keeper.Dir {
 }
 
 // Keeper returns a client for a workload's keeper, which may not be running.
-func (h *Host) Keeper(name string) *keeper.Client {
-	return &keeper.Client{Dir: h.KeeperDir(name), FailedLog: cmp.Or(h.DrillLog, h.FailedLog(name))}
+func (h *Host) Keeper(name string) keeper.Keeper {
+	if h.NewKeeper != nil {
+		return h.NewKeeper(name)
+	}
+	return &keeper.Client{Dir: h.KeeperDir(name), Binary: h.Binary, FailedLog: cmp.Or(h.DrillLog, h.FailedLog(name))}
 }
 
 // FailedLog returns the path of CRIU's log of a workload's last failed dump or restore. It is not in the keeper's
@@ -31,7 +33,7 @@ func (h *Host) Keeper(name string) *keeper.Client {
 func (h *Host) FailedLog(name string) string { return filepath.Join(h.RunDir, "failed", name+".log") }
 
 // Spawn returns a client for the workload's keeper, starting one if none is alive. A replacement watches the same tree.
-func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*keeper.Client, error) {
+func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (keeper.Keeper, error) {
 	defer h.lockSpawning(s.Name)()
 	if p.Root != "" { // a worker may have died before it made the root, or after it removed it
 		if err := os.MkdirAll(p.Root, 0o700); err != nil {
@@ -46,14 +48,15 @@ func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*ke
 	if _, ok := s.Routed(); ok && names != "" {
 		cluster = routed.NamesFile(h.RunDir)
 	}
-	c, err := keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
+	k := h.Keeper(s.Name)
+	err := k.Spawn(ctx, keeper.Config{
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
 		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0, Cluster: cluster,
-	}, h.Binary)
-	if err == nil {
-		c.FailedLog = h.Keeper(s.Name).FailedLog
+	})
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	return k, nil
 }
 
 func (h *Host) lockSpawning(name string) (unlock func()) {
@@ -69,28 +72,7 @@ func (h *Host) QuitKeeper(ctx context.Context, name string) error {
 	defer h.lockSpawning(name)()
 	ctx, cancel := context.WithTimeout(ctx, EndTime)
 	defer cancel()
-	c := h.Keeper(name)
-	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
-		return err
-	}
-	return keeper.Gone(ctx, c.Dir)
-}
-
-// EndKeeper ends the workload's keeper and filler, and removes their directory. It aborts any remaining hold, since the
-// tree is dead by now.
-func (h *Host) EndKeeper(ctx context.Context, name string) error {
-	c := h.Keeper(name)
-	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
-		_ = c.AbortDead(ctx) // if it fails, the keeper stays, which Gone reports
-		_ = c.Quit(ctx)
-	}
-	if err := keeper.Gone(ctx, c.Dir); err != nil {
-		return err
-	}
-	if err := keeper.EndFiller(ctx, c.Dir); err != nil {
-		return err
-	}
-	return os.RemoveAll(string(c.Dir))
+	return h.Keeper(name).Leave(ctx)
 }
 
 // TmpfsDir returns where a tree's tmpfs mounts are staged before its restore, in the keeper's mount namespace.

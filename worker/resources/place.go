@@ -64,7 +64,7 @@ func MayUse(p records.Place) error {
 
 // Make creates a tree's host resources: it makes the volumes in p, calls own for the driver's additions, attaches the
 // address and starts the keeper. After an error the caller calls TearDown.
-func (h *Host) Make(ctx context.Context, s workload.Spec, p *records.Place, fenced bool, own func() error) (*keeper.Client, error) {
+func (h *Host) Make(ctx context.Context, s workload.Spec, p *records.Place, fenced bool, own func() error) (keeper.Keeper, error) {
 	if err := makeVolumes(p, s); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	if t := s.Traits(); t.OwnTmpfs && !t.Sandboxed { // its keeper has no mount namespace whose end would unmount them
 		all = errors.Join(all, files.TmpfsPlace{Pid: os.Getpid(), Dir: h.TmpfsDir(s.Name)}.Leave())
 	}
-	all = errors.Join(all, h.EndKeeper(ctx, s.Name))
+	all = errors.Join(all, h.Keeper(s.Name).End(ctx))
 	if p.Cgroup != "" && !p.Foreign {
 		all = errors.Join(all, group.Remove(ctx))
 	}

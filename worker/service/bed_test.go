@@ -12,6 +12,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/worker/driver/kinds"
 	"drover/worker/resources"
 )
 
@@ -155,7 +156,7 @@ func move(t *testing.T, spec workload.Spec, from, to site, what step) {
 
 // bareHost returns a Host without keepers, jobs or background checks, for tests that need no test hosts.
 func bareHost(t *testing.T, here *resources.Host) *Host {
-	h := &Host{here: here, log: slog.New(slog.NewTextHandler(t.Output(), nil)), boot: bootID(), services: map[string]*Service{}}
+	h := &Host{here: here, log: slog.New(slog.NewTextHandler(t.Output(), nil)), boot: bootID(), driver: kinds.Driver, services: map[string]*Service{}}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	t.Cleanup(func() {
 		h.cancel()

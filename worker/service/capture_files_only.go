@@ -7,7 +7,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 )
 
@@ -48,7 +47,7 @@ func (svc *Service) recentRefusal(r records.Record) string {
 func (svc *Service) whyFilesOnly(ctx context.Context, r records.Record) (string, error) {
 	if r.Spec.IsContainer() {
 		status := workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}
-		report, err := kinds.Driver(r.Spec).Inspector.Examine(ctx, status)
+		report, err := svc.host.driver(r.Spec).Inspector.Examine(ctx, status)
 		if err != nil || report == nil {
 			return "", err
 		}

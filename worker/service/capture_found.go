@@ -8,7 +8,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 )
 
@@ -20,7 +19,7 @@ import (
 // may include one in which another running workload has a volume.
 func (svc *Service) withFound(ctx context.Context, r records.Record, inCommon bool) (records.Record, error) {
 	if r.Spec.IsContainer() {
-		return withNamedVolumes(ctx, r)
+		return svc.withNamedVolumes(ctx, r)
 	}
 	if svc.host.cfg.Find == nil || !r.Spec.FindVolumes {
 		return r, nil
@@ -46,8 +45,8 @@ func (svc *Service) withFound(ctx context.Context, r records.Record, inCommon bo
 }
 
 // withNamedVolumes is withFound for a container, whose manager knows its directories.
-func withNamedVolumes(ctx context.Context, r records.Record) (records.Record, error) {
-	report, err := kinds.Driver(r.Spec).Inspector.Examine(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+func (svc *Service) withNamedVolumes(ctx context.Context, r records.Record) (records.Record, error) {
+	report, err := svc.host.driver(r.Spec).Inspector.Examine(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
 	if err != nil {
 		return r, errs.New(errs.Failed, "list its volumes: %w", err) // no checkpoint is taken without them
 	}

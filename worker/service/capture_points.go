@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
 	"drover/internal/model/workload"
@@ -17,12 +16,9 @@ import (
 	"drover/worker/files/volumes"
 	"drover/worker/points"
 	"drover/worker/records"
+	"drover/worker/restore"
 	"drover/worker/snapshot"
-	"drover/worker/tree"
 )
-
-// Tracking makes a tracker of a tree's memory.
-type Tracking func(ctx context.Context, name string, source tree.SourceTree) (track.Tracker, error)
 
 // Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
 // points.Guard.Suspend.
@@ -35,7 +31,7 @@ type Taker struct {
 }
 
 // PointsOf returns a Taker for a workload's restore points.
-func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+func (h *Host) PointsOf(ctx context.Context, name string) (points.Taker, error) {
 	svc, err := h.listed(name)
 	if err != nil {
 		return nil, errors.Join(err, points.ErrOver)
@@ -58,7 +54,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 		return nil, err
 	}
 	// No tracker can attach while a lazy restore is still filling in the tree's memory.
-	_ = snapshot.FillerOf(h.here, name).Filled(ctx) // it fails if there is no filler
+	_ = restore.FillerOf(h.here, name).Filled(ctx) // it fails if there is no filler
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -72,7 +68,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 		return nil, err
 	}
 	t := &Taker{svc: svc}
-	if t.Points, err = svc.newPoints(ctx, r, tracking); err != nil {
+	if t.Points, err = svc.newPoints(ctx, r); err != nil {
 		return nil, err
 	}
 	t.Sharers = t.sharers
@@ -81,7 +77,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 }
 
 // newPoints begins to track r's tree, or only its files if it cannot be dumped.
-func (svc *Service) newPoints(ctx context.Context, r records.Record, tracking Tracking) (*snapshot.Points, error) {
+func (svc *Service) newPoints(ctx context.Context, r records.Record) (*snapshot.Points, error) {
 	s := svc.subject(ctx, r)
 	thawed := func(ctx context.Context) (context.Context, func()) { return svc.whileThawed(ctx) }
 	why, err := svc.whyFilesOnly(ctx, r)
@@ -91,11 +87,10 @@ func (svc *Service) newPoints(ctx context.Context, r records.Record, tracking Tr
 	if why != "" {
 		return snapshot.NewFilePoints(s, why, thawed)
 	}
-	src, err := svc.treeOf(ctx, r)
-	if err != nil {
+	if _, err := svc.host.here.Spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
-	tracker, err := tracking(ctx, "", src)
+	tracker, err := svc.host.cfg.Tracker(ctx, "", s.Driver.Inspector.Trees(r)[0])
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", svc.Name, err)
 	}

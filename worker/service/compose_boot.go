@@ -7,7 +7,6 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/driver/container/manager"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 )
 
@@ -61,7 +60,7 @@ func (c *projectController) confirmEnded(ctx context.Context, members []records.
 			if r.Boot, r.Migration, r.Role, r.Uncleared = boot, "", "", false; r.Stopping == "" {
 				r.Service.MarkReturn()
 			}
-			if err := manager.ReinstateStarts(kinds.Driver(r.Spec).Guard.Guarded(r)); err != nil {
+			if err := manager.ReinstateStarts(c.host.driver(r.Spec).Guard.Guarded(r)); err != nil {
 				return err
 			}
 			return c.host.here.Store.Put(r)

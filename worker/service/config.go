@@ -6,11 +6,15 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
+	"drover/engine/track"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/driver"
 	"drover/worker/host"
+	"drover/worker/keeper"
 	"drover/worker/network"
+	"drover/worker/network/address"
 	"drover/worker/network/routed"
 	"drover/worker/resources"
 )
@@ -49,6 +53,8 @@ type Config struct {
 	Listening func(pid int) []workerapi.Listener
 	// Features returns what this host's CRIU can do. It may be nil.
 	Features func(context.Context) engine.Features
+	// Tracker makes the tracker of that name for a tree; "" chooses the best one.
+	Tracker func(ctx context.Context, name string, t engine.Tree) (track.Tracker, error)
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
 	Prober *network.Prober
 	// Router is this host's part of the cluster networks. It may be nil.
@@ -63,8 +69,24 @@ type Config struct {
 	OnExit func(workload.Status)
 	Log    *slog.Logger
 
+	// Parts is nil except in tests.
+	Parts *Parts
+
 	parent *resources.Host // set for a drill's Host: the resources of the worker's own Host
 }
+
+// Parts are what a test of moves fakes: the engine, the driver and the network. Such a Host shares its machine with others,
+// so like a drill's it leaves the machine's jobs, files and firewall alone.
+type Parts struct {
+	Keeper  func(name string) keeper.Keeper
+	Driver  func(workload.Spec) driver.Driver
+	Address func(workload.Spec) address.Address
+	Boot    string // takes the place of the kernel's boot id
+	Cgroups string // takes the place of the mount of cgroup v2
+}
+
+// ownsMachine reports whether this is the one Host of its machine.
+func (c Config) ownsMachine() bool { return c.parent == nil && c.Parts == nil }
 
 // features returns what this host's CRIU can do, or nothing if that is unknown.
 func (c Config) features(ctx context.Context) engine.Features {

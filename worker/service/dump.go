@@ -7,7 +7,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/worker/driver"
-	"drover/worker/driver/kinds"
 	"drover/worker/keeper"
 	"drover/worker/network/sockets"
 	"drover/worker/records"
@@ -31,18 +30,18 @@ func (svc *Service) dumpOptions(ctx context.Context, r records.Record) (engine.O
 		opts = driver.WithSafe(inspected)
 	}
 	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && svc.mayHideFilter(ctx, r)
-	external, err := kinds.Driver(r.Spec).Source.External(ctx, svc.host.here, r)
+	external, err := svc.host.driver(r.Spec).Source.External(ctx, svc.host.here, r)
 	opts.External = driver.MergeExternal(opts.External, external)
 	return opts, err
 }
 
 // dumpEngine returns the engine that dumps r's tree through its keeper k.
-func (svc *Service) dumpEngine(k *keeper.Client, r records.Record) engine.Engine {
+func (svc *Service) dumpEngine(k keeper.Keeper, r records.Record) engine.Engine {
 	var check func(engine.Tree) error
 	if svc.host.cfg.Frozen != nil {
 		check = func(t engine.Tree) error { return svc.host.cfg.Frozen(r.Spec, t, r.Role == migration.Source) }
 	}
-	return kinds.Driver(r.Spec).DumpEngine(svc.host.here, r, k, check)
+	return svc.host.driver(r.Spec).DumpEngine(svc.host.here, r, k, check)
 }
 
 // recordNetworkLock notes in r the network lock of a dump that left the tree stopped, and removes the lock of any
@@ -61,7 +60,7 @@ func (svc *Service) recordNetworkLock(r *records.Record) error {
 
 // unlockDead removes the network lock of a tree whose final state is dead. It removes the address and the processes
 // first, because without the lock the host would reset the tree's connections.
-func (svc *Service) unlockDead(ctx context.Context, k *keeper.Client, r records.Record) error {
+func (svc *Service) unlockDead(ctx context.Context, k keeper.Keeper, r records.Record) error {
 	lock := k.NetworkLock()
 	if lock == "" { // this was done before
 		return nil
@@ -78,7 +77,7 @@ func (svc *Service) unlockDead(ctx context.Context, k *keeper.Client, r records.
 // shutGate holds back new connections to r's tree, so that none is half open at the freeze. stays says that the tree's
 // address does not move with it. If that fails, the tree is dumped without a gate, which most trees do not need.
 func (svc *Service) shutGate(r records.Record, stays bool, b sockets.Bridged) *sockets.Gate {
-	netns := kinds.Driver(r.Spec).Inspector.NetNS(svc.host.here, r)
+	netns := svc.host.driver(r.Spec).Inspector.NetNS(svc.host.here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
 	g, err := sockets.ShutGate(sockets.GatedTree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
 	if err != nil {

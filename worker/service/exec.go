@@ -8,7 +8,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/execs"
 	"drover/worker/probe"
 )
@@ -32,7 +31,7 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 	if r.State != workload.Running {
 		return nil, errs.New(errs.Conflict, "cannot enter service %s: it is %s", name, r.State).WithNext("see `drover show %s`", name)
 	}
-	env, err := kinds.Driver(r.Spec).Inspector.Environment(r)
+	env, err := h.driver(r.Spec).Inspector.Environment(r)
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,9 @@ func (svc *Service) recordExit(pid int, birth uint64, s keeper.State, ended chan
 		return
 	}
 	svc.noteEnd(svc.host.ctx, &r, s, false)
+	if _, err := svc.host.here.Keeper(svc.Name).Filling(); err != nil && errs.KindOf(err) == errs.Failed {
+		svc.unfilled.Store(&err)
+	}
 	r.Uncleared = true
 	svc.KeepLocked(r)
 	svc.Filling.Store(false)

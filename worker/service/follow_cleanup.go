@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"drover/internal/errs"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 	"drover/worker/resources"
 )
@@ -26,7 +25,7 @@ func (svc *Service) freeResources(ctx context.Context, r records.Record) error {
 		r.Spec.Address = ""
 	}
 	if r.Spec.Traits().Restarts && len(r.Pids()) > 0 {
-		if err := svc.host.here.EndKeeper(ctx, r.Spec.Name); err != nil {
+		if err := svc.host.here.Keeper(r.Spec.Name).End(ctx); err != nil {
 			return err
 		}
 		return svc.host.here.Disconnect(ctx, r.Spec)
@@ -36,7 +35,7 @@ func (svc *Service) freeResources(ctx context.Context, r records.Record) error {
 
 // destroy kills r's tree and removes what it has on this host. fate says what becomes of its files. The record stays.
 func (svc *Service) destroy(ctx context.Context, r records.Record, fate resources.Fate) error {
-	return kinds.Driver(r.Spec).Lifecycle.Remove(ctx, svc.host.here, r, fate)
+	return svc.host.driver(r.Spec).Lifecycle.Remove(ctx, svc.host.here, r, fate)
 }
 
 // forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds

@@ -10,7 +10,7 @@ import (
 	"drover/worker/driver/supervisor"
 	"drover/worker/keeper"
 	"drover/worker/records"
-	"drover/worker/snapshot"
+	"drover/worker/restore"
 	"drover/worker/tree/cgroup"
 )
 
@@ -30,7 +30,7 @@ func (svc *Service) noteEnd(ctx context.Context, r *records.Record, s keeper.Sta
 		Migrated: r.Migration != "", InRollback: inRollback,
 		OutOfMemory: s.Signal == int(syscall.SIGKILL) && cgroup.Group(r.Place.Cgroup).OutOfMemory(),
 	}
-	if _, err := snapshot.FillerOf(svc.host.here, r.Spec.Name).Filling(); err != nil && errs.KindOf(err) == errs.Failed {
+	if _, err := restore.FillerOf(svc.host.here, r.Spec.Name).Filling(); err != nil && errs.KindOf(err) == errs.Failed {
 		event.FillFailure = err.Error()
 	}
 	for {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/worker/snapshot"
-	"drover/worker/tree"
+	"drover/worker/keeper"
+	"drover/worker/restore"
 )
 
 // watchFilling watches the filler, the process that copies memory from a restore point into a tree that runs already.
@@ -14,10 +14,10 @@ import (
 // to go back to, and the filler continues when the restore point's disk responds.
 func (svc *Service) watchFilling() {
 	reported := false
-	err := snapshot.FillerOf(svc.host.here, svc.Name).Await(svc.host.ctx, snapshot.PollRunning, func(f tree.Filling, still time.Duration) (bool, error) {
-		switch stalled := still >= tree.StillFor; {
+	err := restore.FillerOf(svc.host.here, svc.Name).Await(svc.host.ctx, restore.PollRunning, func(f keeper.Filling, still time.Duration) (bool, error) {
+		switch stalled := still >= restore.StillFor; {
 		case stalled && !reported:
-			what := snapshot.StandsStill(f, still)
+			what := restore.StandsStill(f, still)
 			svc.host.log.Error("a restored tree does not get its memory", "workload", svc.Name, "error", what)
 			svc.SetTrouble(what + fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s --signal 9`, `drover recover %s`", svc.Name, svc.Name))
 		case !stalled && reported:
@@ -39,5 +39,5 @@ func (svc *Service) watchFilling() {
 // Filled waits until a restored workload's filler has finished or failed. Until then its restore point must not
 // change.
 func (h *Host) Filled(name string) {
-	_ = snapshot.FillerOf(h.here, name).Filled(h.ctx) // the keeper kills the tree if the filler fails
+	_ = restore.FillerOf(h.here, name).Filled(h.ctx) // the keeper kills the tree if the filler fails
 }

@@ -10,7 +10,6 @@ import (
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -232,7 +231,7 @@ func (w *waiter) signOfStart(r records.Record) bool {
 // attachNext puts the tree that a service's manager has started under a keeper. It fails with errs.NotFound if there is
 // none. The record names the tree only afterwards, so that no clean-up after a crash can kill it.
 func (svc *Service) attachNext(ctx context.Context, old records.Record) error {
-	if err := svc.host.here.EndKeeper(ctx, svc.Name); err != nil { // the last worker may have died after starting one
+	if err := svc.host.here.Keeper(svc.Name).End(ctx); err != nil { // the last worker may have died after starting one
 		return err
 	}
 	var u resources.Undo
@@ -243,7 +242,7 @@ func (svc *Service) attachNext(ctx context.Context, old records.Record) error {
 		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
 	}
 	r.Place.Foreign = old.Place.Foreign
-	if err := kinds.Driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, &r, &u); err != nil {
+	if err := svc.host.driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, &r, &u); err != nil {
 		return err
 	}
 	u.Keep()
@@ -260,7 +259,7 @@ func (svc *Service) startCommandLocked(ctx context.Context, old records.Record) 
 	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
 	err := svc.replaceTreeLocked(ctx, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
 		defer func() { r.Restoring = nil }()
-		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, r, u)
+		return svc.host.driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, r, u)
 	})
 	if err == nil {
 		svc.host.log.Info("workload started again", "workload", svc.Name, "pid", svc.Record().Pid)

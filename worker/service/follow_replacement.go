@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -22,7 +21,7 @@ func (svc *Service) pinReplacement(ctx context.Context, r *records.Record, now s
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	if kinds.Driver(r.Spec).Guard.Renew(ctx, svc.host.here, &next); next.Service.Name == was.Name {
+	if svc.host.driver(r.Spec).Guard.Renew(ctx, svc.host.here, &next); next.Service.Name == was.Name {
 		return now, nil
 	}
 	now, err := next.Service.Now(ctx)

@@ -20,12 +20,10 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/files/mirror"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/snapshot"
-	"drover/worker/tree"
 )
 
 // step is one thing a worker on a test host is told to do.
@@ -89,7 +87,7 @@ func byHand(args []string) int {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), hosttest.Patience-10*time.Second) // to answer before the test gives up
 	defer cancel()
-	h, err := Open(ctx, Config{StateDir: "/var/lib/drover", RunDir: "/run/drover", Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
+	h, err := Open(ctx, Config{StateDir: "/var/lib/drover", RunDir: "/run/drover", Tracker: watching, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -192,19 +190,19 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "commit", "abort":
 		err = h.decideSource(ctx, s)
 	case "recover":
-		var l tree.SourceTree
-		if l, _, err = h.Find(ctx, s.Migration); err == nil && l.Process().Hold() != nil {
+		var l *Source
+		if l, _, err = h.Find(ctx, s.Migration); err == nil && l.Hold() != nil {
 			err = errors.New("a keeper that never held has a hold")
 		}
 		if err == nil {
-			err = errors.Join(l.Process().Thaw(ctx), l.Network().Unfence(ctx), l.Return(ctx, s.Epoch))
+			err = errors.Join(l.Thaw(ctx), l.Unfence(ctx), l.Return(ctx, s.Epoch))
 		}
 	case "receive":
 		o.Pid, err = h.holdTarget(ctx, s)
 	case "accept":
 		o.Pid, err = h.acceptTarget(ctx, s)
 	case "discard", "alive":
-		var shell tree.Reservation
+		var shell *Reservation
 		if _, shell, err = h.Find(ctx, s.Migration); err != nil {
 			break
 		}
@@ -294,7 +292,7 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	if err := h.here.Claim(&r); err != nil {
 		return err
 	}
-	d := kinds.Driver(r.Spec)
+	d := h.driver(r.Spec)
 	x := snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}
 	if s.Do == "leave-restored" { // the tree runs, and no record says so
 		return x.Run(ctx, &r, &resources.Undo{}, s.Final)
@@ -342,7 +340,7 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 	var moved [][]byte // the passes
 	carry := func(pass mirror.PassOptions) error {
 		var out bytes.Buffer
-		_, err := l.Files().Mirror(ctx, pass, &out)
+		_, err := l.Mirror(ctx, pass, &out)
 		moved = append(moved, out.Bytes())
 		return err
 	}
@@ -358,8 +356,8 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 		return err
 	}
 	asked := false
-	_, err = l.Process().Engine().Dump(ctx, engine.DumpRequest{
-		Tree: l.Tree(), Options: l.Process().Options(), Images: dir, FinalState: s.Final,
+	_, err = l.Engine().Dump(ctx, engine.DumpRequest{
+		Tree: l.Tree(), Options: l.Options(), Images: dir, FinalState: s.Final,
 		AtFreeze: func(context.Context) error { asked = true; return nil },
 	})
 	if err == nil && !asked {
@@ -368,7 +366,7 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.Process().Freeze(ctx), l.Network().Fence(ctx), carry(mirror.PassOptions{When: mirror.Still, Last: true, Since: running})); err != nil {
+	if err := errors.Join(l.Freeze(ctx), l.Fence(ctx), carry(mirror.PassOptions{When: mirror.Still, Last: true, Since: running})); err != nil {
 		return err
 	}
 	var b bytes.Buffer
@@ -383,16 +381,16 @@ func (h *Host) decideSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if l.Process().Hold() == nil {
+	if l.Hold() == nil {
 		return errors.New("the keeper has no hold")
 	}
 	if s.Do == "abort" {
-		if err := errors.Join(l.Process().Hold().Abort(ctx), l.Process().Thaw(ctx), l.Network().Unfence(ctx)); err != nil {
+		if err := errors.Join(l.Hold().Abort(ctx), l.Thaw(ctx), l.Unfence(ctx)); err != nil {
 			return err
 		}
 		return l.Return(ctx, s.Epoch)
 	}
-	if _, err := l.Process().Hold().Commit(ctx); err != nil {
+	if _, err := l.Hold().Commit(ctx); err != nil {
 		return err
 	}
 	return l.Leave(ctx, s.Final)
@@ -412,23 +410,23 @@ func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
 		return 0, err
 	}
 	for _, pass := range moved {
-		if err := shell.Files().Update(ctx, bytes.NewReader(pass)); err != nil {
+		if err := shell.Update(ctx, bytes.NewReader(pass)); err != nil {
 			return 0, err
 		}
 	}
 	if err := os.CopyFS(shell.Images(), os.DirFS(movedImages)); err != nil {
 		return 0, err
 	}
-	req := engine.RestoreRequest{Options: shell.Process().Options(), Cgroup: shell.Cgroup(), FinalState: s.Final, Inherit: map[string]*os.File{}}
+	req := engine.RestoreRequest{Options: shell.Options(), Cgroup: shell.Cgroup(), FinalState: s.Final, Inherit: map[string]*os.File{}}
 	if req.Images, err = os.Open(shell.Images()); err != nil {
 		return 0, err
 	}
-	for key, path := range shell.Process().Inherit() {
+	for key, path := range shell.Inherit() {
 		if req.Inherit[key], err = os.Open(path); err != nil {
 			return 0, err
 		}
 	}
-	hold, err := shell.Process().Engine().Restore(ctx, req)
+	hold, err := shell.Engine().Restore(ctx, req)
 	if err != nil {
 		return 0, err
 	}
@@ -440,7 +438,7 @@ func (h *Host) acceptTarget(ctx context.Context, s step) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	hold := shell.Process().Hold()
+	hold := shell.Hold()
 	if hold == nil {
 		return 0, errors.New("the keeper has no hold")
 	}

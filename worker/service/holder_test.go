@@ -9,13 +9,14 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/worker/keeper"
 	"drover/worker/snapshot"
 )
 
 // holdDuringPoint lets a move dump the tree between the rounds of a restore point and its freeze. It returns the
 // freeze's error.
 func (h *Host) holdDuringPoint(ctx context.Context, s step) error {
-	taken, err := h.PointsOf(ctx, s.Name, watching)
+	taken, err := h.PointsOf(ctx, s.Name)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (h *Host) holdDuringPoint(ctx context.Context, s step) error {
 
 // undoAsCheckpoint does what a checkpoint does to a dump that it takes for its own, without looking at the record.
 func (h *Host) undoAsCheckpoint(ctx context.Context, s step) error {
-	k := h.here.Keeper(s.Name)
+	k := h.here.Keeper(s.Name).(*keeper.Client)
 	if err := k.AbortDead(ctx); errs.KindOf(err) != errs.Conflict {
 		return errors.Join(fmt.Errorf("the hold of %s was taken for that of a dead tree", s.Name), err)
 	}

@@ -17,6 +17,8 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/attached"
+	"drover/worker/driver"
+	"drover/worker/driver/kinds"
 	"drover/worker/execs"
 	"drover/worker/files"
 	"drover/worker/files/local"
@@ -37,6 +39,8 @@ type Host struct {
 	here  *resources.Host
 	boot  string // the kernel's boot id; a record with another one describes a tree that a reboot has ended
 	execs *execs.Set
+
+	driver func(workload.Spec) driver.Driver
 
 	// What follows the services to other hosts. All four are nil in a drill.
 	attached *attached.Controller
@@ -87,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		cfg.Prober = &network.Prober{}
 	}
 	stored, err := records.OpenStore(cfg.StateDir)
-	if cfg.parent == nil {
+	if cfg.ownsMachine() {
 		stored.SoftReboots = host.CurrentBoot(cfg.RunDir, cfg.Log).Soft
 	}
 	if err == nil {
@@ -117,7 +121,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.Close()
 		return nil, err
 	}
-	if cfg.parent == nil {
+	if cfg.ownsMachine() {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "migrate", h.migrateRunning) })
@@ -154,18 +158,26 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		LeavesNetwork: h.endHeldOutput,
 		Go:            func(work func(context.Context)) { h.inBackground(func() { work(h.ctx) }) },
 	}
+	h.driver = kinds.Driver
+	if p := cfg.Parts; p != nil {
+		h.driver = p.Driver
+		h.boot = p.Boot
+		h.here.Mount = p.Cgroups
+		h.here.NewKeeper = p.Keeper
+		h.here.NewAddress = p.Address
+	}
 	if p := cfg.parent; p != nil {
 		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
 	}
-	if cfg.parent == nil {
+	if cfg.ownsMachine() {
 		h.attached = attached.New(h.here, h.boot)
 		h.attached.Unmanaged = h.Unmanaged
 	}
-	if cfg.Host != "" && cfg.parent == nil {
+	if cfg.Host != "" && cfg.ownsMachine() {
 		h.servers = servers.New(h.here, cfg.Host)
 		h.access = firewall.NewBook(h.here, cfg.Host)
 	}
-	if cfg.parent == nil {
+	if cfg.ownsMachine() {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
 		h.attached.OnStartFiles, h.attached.HasHadOthers = h.local.NoteStart, h.local.HasHadOthers
 		h.attached.Accounts().HostName = cfg.Host

@@ -7,7 +7,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/restart"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 )
 
@@ -47,7 +46,7 @@ func (svc *Service) blockStarts(r records.Record) {
 	if r.Service.IsUnit() { // its drop-in does that
 		return
 	}
-	if err := kinds.Driver(r.Spec).Guard.BlockStarts(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := svc.host.driver(r.Spec).Guard.BlockStarts(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		svc.host.log.Warn("a stopped service can still be started by hand", "workload", r.Spec.Name, "error", err)
 	}
 }
@@ -83,7 +82,7 @@ func (svc *Service) disarmIdleLocked(ctx context.Context, r *records.Record) err
 // tree that the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the
 // workload's lock.
 func (svc *Service) retireLocked(ctx context.Context, r *records.Record, why string) error {
-	d, was := kinds.Driver(r.Spec), r.Service
+	d, was := svc.host.driver(r.Spec), r.Service
 	if d.Guard.Renew(ctx, svc.host.here, r); was.Pinned && was.Name != r.Service.Name {
 		if err := errors.Join(r.Service.Pin(ctx), was.Unpin(ctx)); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 	"drover/worker/resources"
 )
@@ -23,7 +22,7 @@ func isFencedButArmed(r records.Record) bool {
 // guard tries again. The caller holds the lock.
 func (svc *Service) disarmFencedLocked(ctx context.Context) error {
 	r := svc.Record()
-	err := kinds.Driver(r.Spec).Guard.Relinquish(r)
+	err := svc.host.driver(r.Spec).Guard.Relinquish(r)
 	if r.Service.Name == "" {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/worker/driver/container/manager"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/host"
 	"drover/worker/records"
@@ -157,7 +156,7 @@ func (g *guard) tryLocking(ctx context.Context, name string, f func(*Service, re
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.host.boot), kinds.Driver(r.Spec).Guard.Guarded(r)
+	want, c := restraintOf(r, g.host.boot), g.host.driver(r.Spec).Guard.Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.blocked && manager.LacksBlock(*c)) && !(want.Pinned && manager.LacksPin(*c))) {
 		w.problem = nil
 		return
@@ -177,7 +176,7 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 	if _, has := successor(r, g.host.here.Store.All()); has {
 		return nil
 	}
-	if c := kinds.Driver(r.Spec).Guard.Guarded(r); c != nil {
+	if c := g.host.driver(r.Spec).Guard.Guarded(r); c != nil {
 		changed, runs, err = repairContainer(ctx, *c, want)
 	} else if !w.unit.Holds(ctx, want.Restraint) {
 		changed, runs, err = w.unit.Repair(ctx, want.Restraint)

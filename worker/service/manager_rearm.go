@@ -9,7 +9,6 @@ import (
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/driver/container/manager"
-	"drover/worker/driver/kinds"
 	"drover/worker/host"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -63,7 +62,7 @@ func (svc *Service) rearmLocked(ctx context.Context) error {
 	}
 	state, err := s.Rearm(ctx)
 	if err == nil && r.HasEnded() { // its container may have been removed
-		err = manager.ReinstateStarts(kinds.Driver(r.Spec).Guard.Guarded(r))
+		err = manager.ReinstateStarts(svc.host.driver(r.Spec).Guard.Guarded(r))
 	}
 	if err != nil {
 		return err

@@ -7,10 +7,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
-	"drover/worker/driver/kinds"
+	"drover/internal/model/workload"
 	"drover/worker/records"
 	"drover/worker/resources"
-	"drover/worker/tree"
 	"drover/worker/tree/cgroup"
 )
 
@@ -22,10 +21,22 @@ import (
 // with source.go for the host that a workload leaves, and reserve.go for the one that receives it. The cold_ files are
 // for moves that stop the program and start it again on the target.
 
-var _ tree.Host = (*Host)(nil)
+// Part describes a move's source tree or reservation on this host.
+type Part struct {
+	Migration migration.ID
+	Role      migration.Role
+	Epoch     migration.Epoch
+	Spec      workload.Spec
+	Frozen    bool // source: the tree is frozen
+	Cold      bool // the move is cold; Frozen then says that the tree has ended
+	Pid       int  // target: the restored tree's root, or 0
+}
 
-// Find implements tree.Host. While it fails, the workload's status shows the reason.
-func (h *Host) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
+// Find returns the tree or reservation that a migration had before this worker started, based on what the keeper
+// still holds. Either may be nil; if both are, the error is errs.NotFound.
+//
+// While it fails, the workload's status shows the reason.
+func (h *Host) Find(ctx context.Context, id migration.ID) (*Source, *Reservation, error) {
 	found := h.moved(id)
 	if found == nil || found.Record().Boot != h.boot {
 		return nil, nil, errs.New(errs.NotFound, "migration %s has no copy on this host", id)
@@ -43,13 +54,13 @@ func (h *Host) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree
 	return nil, nil, why
 }
 
-// Parts implements tree.Host.
-func (h *Host) Parts(ctx context.Context) (all []tree.Part) {
+// Parts lists the source trees and the reservations of all migrations on this host.
+func (h *Host) Parts(ctx context.Context) (all []Part) {
 	for _, r := range h.here.Store.All() {
 		if !r.IsSource() && (r.Role != migration.Target || r.State != records.Reserved) {
 			continue
 		}
-		p := tree.Part{Migration: r.Migration, Role: r.Role, Epoch: r.Epoch, Spec: r.Spec, Cold: r.Cold != nil}
+		p := Part{Migration: r.Migration, Role: r.Role, Epoch: r.Epoch, Spec: r.Spec, Cold: r.Cold != nil}
 		if p.Cold {
 			p.Frozen = r.Cold.Stopped
 		} else if r.Role == migration.Source {
@@ -73,7 +84,7 @@ func (h *Host) moved(id migration.ID) *Service {
 }
 
 // partOf returns the source tree or the reservation that the record r describes.
-func (svc *Service) partOf(ctx context.Context, r records.Record) (tree.SourceTree, tree.Reservation, error) {
+func (svc *Service) partOf(ctx context.Context, r records.Record) (*Source, *Reservation, error) {
 	if r.Role == migration.Source {
 		src, err := svc.sourceOf(ctx, r)
 		return src, nil, err
@@ -82,7 +93,8 @@ func (svc *Service) partOf(ctx context.Context, r records.Record) (tree.SourceTr
 	return nil, s, err
 }
 
-// Vacate implements tree.Host.
+// Vacate cleans up after a migration whose tree died in a reboot: it removes the tree's files and restores what
+// they replaced. Idempotent.
 func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	svc := h.moved(id)
 	if svc == nil {
@@ -101,7 +113,8 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	return svc.forget(ctx, r, resources.MoveAway)
 }
 
-// Reclaimed implements tree.Host.
+// Reclaimed records the epoch of a rollback whose tree died in a reboot, so that the next tree started here counts
+// as the workload's current one. It is called before Resign. Idempotent.
 func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	svc := h.moved(id)
 	if svc == nil {
@@ -117,7 +130,7 @@ func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.E
 	})
 }
 
-// Resign implements tree.Host.
+// Resign undoes SourceTree.Disarm for a rolled-back migration whose tree died in a reboot. Idempotent.
 func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	svc := h.moved(id)
 	if svc == nil {
@@ -142,18 +155,8 @@ func (svc *Service) retireFiles(ctx context.Context, r records.Record) {
 	if r.Role != migration.Source {
 		return
 	}
-	if err := kinds.Driver(r.Spec).Guard.Retire(ctx, r); err != nil {
+	if err := svc.host.driver(r.Spec).Guard.Retire(ctx, r); err != nil {
 		svc.host.log.Error("the files of a unit or a compose project stay, although its container has left", "workload", r.Spec.Name,
 			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm SERVICE`, or a boot starts it here")
 	}
-}
-
-// treeOf returns the tree of the record r without assigning it to a migration. Memory trackers take it in this form.
-func (svc *Service) treeOf(ctx context.Context, r records.Record) (tree.SourceTree, error) {
-	r.Migration = "" // it acts for no move
-	src, err := svc.sourceOf(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return src, nil
 }

@@ -12,12 +12,10 @@ import (
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/files"
 	"drover/worker/files/volumes"
 	"drover/worker/records"
-	"drover/worker/tree"
 )
 
 // The source of a cold move stays Migrating after its tree has ended, so nothing starts another until the verdict.
@@ -50,11 +48,11 @@ func (h *Host) MayMoveCold(ctx context.Context, w workload.Status) error {
 	case !r.Spec.Traits().Sandboxed:
 		return errs.New(errs.Refused, "no manager on this host knows how to start service %s", w.Name).WithNext("move it live")
 	}
-	return errs.Wrap(kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
+	return errs.Wrap(h.driver(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
 }
 
-// AcquireCold implements tree.Host.
-func (h *Host) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+// AcquireCold is Acquire for a cold move. It fails if this host could not start the workload again.
+func (h *Host) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (*Source, error) {
 	return h.acquireFor(ctx, name, epoch, id, &records.Cold{})
 }
 
@@ -71,7 +69,7 @@ func (svc *Service) mayAcquire(ctx context.Context, r records.Record, cold *reco
 }
 
 // files lists the directories that go with the tree. A cold move takes only those that a restart would keep.
-func (src *sourceTree) files() files.List {
+func (src *Source) files() files.List {
 	r := src.rec
 	if r.Cold != nil {
 		r.Pid = 0 // leaves out the process's private directories, which end with it
@@ -82,7 +80,7 @@ func (src *sourceTree) files() files.List {
 
 // withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
 // behind. It fails if that changes the order of those that move: the target knows each by its position.
-func (src *sourceTree) withStaying(dirs []string) ([]string, error) {
+func (src *Source) withStaying(dirs []string) ([]string, error) {
 	if src.rec.Cold == nil {
 		return dirs, nil
 	}
@@ -96,7 +94,7 @@ func (src *sourceTree) withStaying(dirs []string) ([]string, error) {
 }
 
 // change applies f to the record of the acquired tree, saves that and returns it.
-func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
+func (src *Source) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
 	err = src.svc.WithLock(ctx, func() error {
 		if r = src.svc.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
 			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
@@ -109,8 +107,10 @@ func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error
 	return r, err
 }
 
-// Stop implements tree.SourceProgram.
-func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
+// Stop asks the program to shut down, and waits until no process is left. Nothing starts the
+// program here until Resume. Stop fails unless the program has ended cleanly within grace (0 selects a default),
+// and never kills its root process.
+func (src *Source) Stop(ctx context.Context, grace time.Duration) error {
 	// other units may have come to depend on it while its files were copied
 	if s := src.rec.Service; s.Name != "" && src.svc.Record().Cold.NotBegun() {
 		if err := s.StopsAlone(ctx); err != nil {
@@ -144,8 +144,9 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 	return err
 }
 
-// Resume implements tree.SourceProgram.
-func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
+// Resume rolls a cold move back, and is called instead of SourceTree.Return. If Stop was begun, it is completed,
+// and a program that has ended is started again.
+func (src *Source) Resume(ctx context.Context, epoch migration.Epoch) error {
 	r := src.svc.Record()
 	if r.Migration != src.id || r.Role != migration.Source || r.Cold.NotBegun() {
 		return src.Return(ctx, epoch)
@@ -175,7 +176,7 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 
 // startAgain notes that r's tree has ended, and that another is due unless the workload lives elsewhere by now. unclean
 // says what was wrong with its stop.
-func (src *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch, unclean string) error {
+func (src *Source) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch, unclean string) error {
 	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}

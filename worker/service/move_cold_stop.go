@@ -18,7 +18,7 @@ import (
 // shutDown stops r's program gracefully, and kills what its root has left behind, unless that was told to stop too.
 // unclean says what was wrong with that end, or is "".
 // A root that does not end in time is left alone, with errStillRuns.
-func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
+func (src *Source) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
 	if r.Cold.Stopped {
 		return "", nil
 	}
@@ -48,7 +48,7 @@ func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean 
 }
 
 // finishStop is the part of shutDown that a service's manager does after the root has ended.
-func (src *sourceTree) finishStop(ctx context.Context, r records.Record) (unclean string, err error) {
+func (src *Source) finishStop(ctx context.Context, r records.Record) (unclean string, err error) {
 	var exit supervisor.Exit
 	if !r.Service.IsUnit() { // for a unit, systemd knows the exit status
 		exit = src.exit(ctx, r)
@@ -60,13 +60,13 @@ func (src *sourceTree) finishStop(ctx context.Context, r records.Record) (unclea
 }
 
 // exit returns how the root of r's tree has ended, as far as its keeper knows.
-func (src *sourceTree) exit(ctx context.Context, r records.Record) supervisor.Exit {
+func (src *Source) exit(ctx context.Context, r records.Record) supervisor.Exit {
 	s, _ := src.svc.awaitEnd(ctx, r.Pid, r.Birth) // after an error it is unknown
 	return supervisor.Exit{Known: s.Known, Code: s.Code, Signal: s.Signal}
 }
 
 // stopAndWait tells r's program to stop, unless that was done, and waits until its root has ended.
-func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err error) {
+func (src *Source) stopAndWait(ctx context.Context, r records.Record) (err error) {
 	stop := stopAttempt{Tree: r, BySystemd: r.Service.IsPlainUnit(), Began: r.Cold.Stops, Limit: r.Cold.Grace}
 	if r.Service.Name != "" {
 		if stop.Settings, err = r.Service.Stopping(ctx); err != nil {
@@ -86,7 +86,7 @@ func (src *sourceTree) stopAndWait(ctx context.Context, r records.Record) (err e
 }
 
 // tellToStop gives the program the order to stop, and notes that.
-func (src *sourceTree) tellToStop(ctx context.Context, stop stopAttempt) error {
+func (src *Source) tellToStop(ctx context.Context, stop stopAttempt) error {
 	if _, err := src.client.State(ctx); err != nil { // somebody must see the exit status
 		if err := src.svc.replaceKeeper(ctx, stop.Tree.Pid, stop.Tree.Birth); err != nil {
 			return err

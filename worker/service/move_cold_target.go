@@ -14,7 +14,6 @@ import (
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/keeper"
 	"drover/worker/move/rules"
@@ -48,7 +47,7 @@ func noStart(why error) error {
 }
 
 // own returns the reservation's record. It fails if the reservation was discarded, even in part.
-func (s *reservation) own() (records.Record, error) {
+func (s *Reservation) own() (records.Record, error) {
 	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target || r.Cold == nil || r.Cold.Discarded {
 		return r, noStart(errs.New(errs.Conflict, "an earlier attempt has been given up"))
@@ -56,8 +55,8 @@ func (s *reservation) own() (records.Record, error) {
 	return r, nil
 }
 
-// Settle implements tree.TargetProgram.
-func (s *reservation) Settle(ctx context.Context) error {
+// Settle puts the received files in their place and on the disk. Nothing runs.
+func (s *Reservation) Settle(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if err := s.arrival.Settle(ctx); err != nil {
@@ -66,8 +65,9 @@ func (s *reservation) Settle(ctx context.Context) error {
 	return s.Sync(ctx)
 }
 
-// Start implements tree.TargetProgram.
-func (s *reservation) Start(ctx context.Context, fenced bool) error {
+// Start raises a barrier that keeps the workload's clients out, and starts its program, once. No boot starts it.
+// With fenced, the address stays fenced until Serve, because live members of its set have connections there.
+func (s *Reservation) Start(ctx context.Context, fenced bool) error {
 	return s.svc.WithLock(ctx, func() error {
 		r, err := s.own()
 		if err != nil || !r.Cold.Starts.IsZero() { // it was started before, and Probe finds the outcome
@@ -81,7 +81,7 @@ func (s *reservation) Start(ctx context.Context, fenced bool) error {
 			return noStart(err)
 		}
 		started := r
-		err = kinds.Driver(r.Spec).Target.Launch(ctx, s.svc.host.here, &started)
+		err = s.svc.host.driver(r.Spec).Target.Launch(ctx, s.svc.host.here, &started)
 		r.Place = started.Place
 		if s.svc.KeepLocked(r); err != nil {
 			return noStart(err)
@@ -90,8 +90,8 @@ func (s *reservation) Start(ctx context.Context, fenced bool) error {
 	})
 }
 
-// Probe implements tree.TargetProgram.
-func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
+// Probe waits until the program listens as it did on its source, for at most limit after its start.
+func (s *Reservation) Probe(ctx context.Context, limit time.Duration) error {
 	err := s.probe(ctx, limit)
 	if !errors.Is(err, rules.ErrNoStart) || !s.svc.host.here.Barriers.HasFallen(s.svc.Name) {
 		return err
@@ -102,7 +102,7 @@ func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
 }
 
 // probe waits until the program listens on the ports that it had on the source, at most until limit after its start.
-func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
+func (s *Reservation) probe(ctx context.Context, limit time.Duration) error {
 	r, err := s.own()
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 
 // started reports whether the start of r's program is complete, and then its main process, which is 0 if that is
 // unknown.
-func (s *reservation) started(ctx context.Context, r records.Record) (pid int, up bool, err error) {
+func (s *Reservation) started(ctx context.Context, r records.Record) (pid int, up bool, err error) {
 	if r.Service.Name == "" {
 		st, err := s.client.State(ctx)
 		switch {
@@ -169,7 +169,7 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 
 // logStderrEnd puts the end of the program's standard error into the worker's log, because its output here is about to
 // go. It returns words for a message that say so. Every viewer can read that message, so it quotes nothing.
-func (s *reservation) logStderrEnd(ctx context.Context) string {
+func (s *Reservation) logStderrEnd(ctx context.Context) string {
 	const most = 300
 	var text strings.Builder
 	// it may have none
@@ -183,7 +183,7 @@ func (s *reservation) logStderrEnd(ctx context.Context) string {
 }
 
 // acceptStartedLocked is Accept for a cold move. The firewall barrier keeps clients out until Serve.
-func (s *reservation) acceptStartedLocked(ctx context.Context, r records.Record, epoch migration.Epoch) error {
+func (s *Reservation) acceptStartedLocked(ctx context.Context, r records.Record, epoch migration.Epoch) error {
 	if r.State != records.Reserved {
 		return nil
 	}
@@ -203,13 +203,13 @@ func (s *reservation) acceptStartedLocked(ctx context.Context, r records.Record,
 }
 
 // attach notes in r the process of the program that Start has launched, and has a keeper watch it.
-func (s *reservation) attach(ctx context.Context, r *records.Record) error {
+func (s *Reservation) attach(ctx context.Context, r *records.Record) error {
 	if service := r.Service; service.Name != "" {
 		defer func() { r.Service = service }()
-		if err := s.svc.host.here.EndKeeper(ctx, s.svc.Name); err != nil { // it may watch a tree already, for a worker that has died
+		if err := s.svc.host.here.Keeper(s.svc.Name).End(ctx); err != nil { // it may watch a tree already, for a worker that has died
 			return err
 		}
-		return kinds.Driver(r.Spec).Lifecycle.Again(ctx, s.svc.host.here, r, new(resources.Undo)) // Discard undoes it
+		return s.svc.host.driver(r.Spec).Lifecycle.Again(ctx, s.svc.host.here, r, new(resources.Undo)) // Discard undoes it
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
@@ -222,8 +222,8 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	return s.svc.host.here.Address(r.Spec).Publish(ctx)
 }
 
-// Serve implements tree.TargetProgram.
-func (s *reservation) Serve(ctx context.Context) error {
+// Serve removes the barrier, and a fence that Start has left.
+func (s *Reservation) Serve(ctx context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil
 	}
@@ -236,8 +236,8 @@ func (s *reservation) Serve(ctx context.Context) error {
 	return nil
 }
 
-// Bar implements tree.TargetProcess.
-func (s *reservation) Bar(ctx context.Context, ports []workerapi.Listener) error {
+// Bar keeps clients from these ports at the host's addresses, until Unbar or Discard. Both are idempotent.
+func (s *Reservation) Bar(ctx context.Context, ports []workerapi.Listener) error {
 	return s.svc.WithLock(ctx, func() error {
 		r := s.svc.Record()
 		if r.Migration != s.id || r.State != records.Reserved {
@@ -251,8 +251,8 @@ func (s *reservation) Bar(ctx context.Context, ports []workerapi.Listener) error
 	})
 }
 
-// Unbar implements tree.TargetProcess. Accept clears Record.Barred.
-func (s *reservation) Unbar() error { return s.svc.unbar(s.svc.Record()) }
+// Unbar undoes Bar. Accept clears Record.Barred.
+func (s *Reservation) Unbar() error { return s.svc.unbar(s.svc.Record()) }
 
 func (svc *Service) unbar(r records.Record) error {
 	if len(r.Barred) == 0 {

@@ -9,8 +9,9 @@ import (
 	"drover/worker/resources"
 )
 
-// ShareVolumes implements tree.SourceFiles.
-func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) error {
+// ShareVolumes declares the volumes that the tree has in common with other members of its set. It then sends only
+// its share of them, and leaves their removal to the last member that goes. Call it before any file is sent.
+func (src *Source) ShareVolumes(ctx context.Context, c *volumes.Common) error {
 	return src.svc.WithLock(ctx, func() error {
 		r := src.svc.Record()
 		if r.Migration != src.id || r.Role != migration.Source {
@@ -25,7 +26,7 @@ func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) erro
 }
 
 // commonVolumes returns the volumes that the workload shares with others that move together with it, or nil.
-func (src *sourceTree) commonVolumes() *volumes.Common {
+func (src *Source) commonVolumes() *volumes.Common {
 	if c := src.svc.Record().Place.CommonVolumes; c != nil && c.Own.Migration == src.id {
 		return c
 	}
@@ -33,7 +34,7 @@ func (src *sourceTree) commonVolumes() *volumes.Common {
 }
 
 // writers lists the processes that may write the tree's files.
-func (src *sourceTree) writers() []int {
+func (src *Source) writers() []int {
 	pids := src.rec.Pids()
 	if c := src.commonVolumes(); c != nil {
 		for _, m := range c.Mates {

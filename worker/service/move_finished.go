@@ -6,7 +6,7 @@ import "drover/internal/model/migration"
 //
 // It withholds how the root has ended if another container of its pod has finished. The kubelet then ends the sidecars,
 // and a RECLAIM on their account would make that container do its last work twice.
-func (s *reservation) Alive() (alive bool, code *int, signal int) {
+func (s *Reservation) Alive() (alive bool, code *int, signal int) {
 	if alive, code, signal = s.rootState(); (signal != 0 || code != nil && *code != 0) && s.otherHasFinished() {
 		return false, nil, 0
 	}
@@ -14,13 +14,13 @@ func (s *reservation) Alive() (alive bool, code *int, signal int) {
 }
 
 // otherHasFinished reports whether a container that has arrived in the same pod has exited with code 0.
-func (s *reservation) otherHasFinished() bool {
+func (s *Reservation) otherHasFinished() bool {
 	pod := s.rec.Spec.Traits().SetDirectory
 	for _, r := range s.svc.host.here.Store.Others(s.svc.Name) {
 		if pod == "" || r.Role != migration.Target || r.Spec.Traits().SetDirectory != pod {
 			continue
 		}
-		other := &reservation{svc: s.svc.host.service(r.Spec.Name), id: r.Migration, client: s.svc.host.here.Keeper(r.Spec.Name)}
+		other := &Reservation{svc: s.svc.host.service(r.Spec.Name), id: r.Migration, client: s.svc.host.here.Keeper(r.Spec.Name)}
 		if _, code, signal := other.rootState(); code != nil && *code == 0 && signal == 0 {
 			return true
 		}

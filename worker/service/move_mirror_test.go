@@ -23,7 +23,7 @@ import (
 )
 
 // mirrored has the target's copy follow the source.
-func mirrored(t *testing.T, l *sourceTree, s *reservation, pass mirror.PassOptions) mirror.Found {
+func mirrored(t *testing.T, l *Source, s *Reservation, pass mirror.PassOptions) mirror.Found {
 	t.Helper()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
@@ -41,7 +41,7 @@ func mirrored(t *testing.T, l *sourceTree, s *reservation, pass mirror.PassOptio
 }
 
 // nested adds a volume that lies in the first one, on both sides.
-func nested(t *testing.T, from, to string, l *sourceTree, s *reservation) {
+func nested(t *testing.T, from, to string, l *Source, s *Reservation) {
 	t.Helper()
 	for top, p := range map[string]*records.Place{from: &l.rec.Place, to: &s.rec.Place} {
 		inner := filepath.Join(top, "deep/inner")
@@ -116,7 +116,7 @@ func write(t *testing.T, path, content string) {
 }
 
 // pair returns a source tree and a reservation, each with one private and one shared volume and no processes.
-func pair(t *testing.T) (from, to string, l *sourceTree, s *reservation) {
+func pair(t *testing.T) (from, to string, l *Source, s *Reservation) {
 	t.Helper()
 	dir := t.TempDir()
 	from, to = filepath.Join(dir, "from"), filepath.Join(dir, "to")
@@ -128,8 +128,8 @@ func pair(t *testing.T) (from, to string, l *sourceTree, s *reservation) {
 			t.Fatal(err)
 		}
 	}
-	l = &sourceTree{svc: mv.service("w"), id: "m", driver: kinds.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
-	s = &reservation{svc: g.service("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
+	l = &Source{svc: mv.service("w"), id: "m", driver: kinds.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
+	s = &Reservation{svc: g.service("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
 	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.here, s.rec)}
 	return from, to, l, s
 }

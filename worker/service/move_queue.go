@@ -109,15 +109,15 @@ func (k *keptPackets) close() {
 	k.queue, k.copies = nil, nil
 }
 
-// ExpectDatagrams implements tree.TargetProcess.
-func (s *reservation) ExpectDatagrams(waiting queue.Datagrams) {
+// ExpectDatagrams prepares the restored tree, which is held, for the datagrams that wait on its source.
+func (s *Reservation) ExpectDatagrams(waiting queue.Datagrams) {
 	if s.datagrams = waiting; waiting.Count > fewDatagrams {
 		s.svc.host.here.GrowUDPBuffers(s.svc.Name, cgroup.Group(s.svc.Record().Place.Cgroup)) // a container's runtime chooses it late
 	}
 }
 
 // followDatagrams keeps new datagrams from overtaking those that wait on the source. The address is published next.
-func (s *reservation) followDatagrams() {
+func (s *Reservation) followDatagrams() {
 	at, ok := address.QueuePlace(s.svc.host.here.Address(s.rec.Spec))
 	if !ok || s.datagrams.Count == 0 {
 		return

@@ -11,24 +11,19 @@ import (
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/files"
 	"drover/worker/files/volumes"
 	"drover/worker/keeper"
 	"drover/worker/records"
-	"drover/worker/tree"
 )
 
-// Remnants implements tree.Host.
-func (h *Host) Remnants() tree.Remnants { return remnants{h} }
-
-// remnants implements tree.Remnants.
-type remnants struct{ host *Host }
+// This file is about what a host has of a move whose tree has died on the target after COMMIT: the files there, and the
+// frozen tree on the source. All of it works after a reboot too, when there is no Reservation any more.
 
 // onTarget calls f under the lock of the workload that a migration has brought here, unless there is none, or its
 // removal has begun.
-func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Service, records.Record) error) error {
-	svc := rm.host.moved(id)
+func (h *Host) onTarget(ctx context.Context, id migration.ID, f func(*Service, records.Record) error) error {
+	svc := h.moved(id)
 	if svc == nil {
 		return nil
 	}
@@ -40,9 +35,10 @@ func (rm remnants) onTarget(ctx context.Context, id migration.ID, f func(*Servic
 	})
 }
 
-// Changed implements tree.Remnants.
-func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Moment) (bool, error) {
-	svc := rm.host.moved(id)
+// FilesChanged reports whether the target's files may have changed since a moment of this boot. No process of the tree may
+// be left. An error means that some of the files are gone or unreadable.
+func (h *Host) FilesChanged(ctx context.Context, id migration.ID, since files.Moment) (bool, error) {
+	svc := h.moved(id)
 	if svc == nil {
 		return true, nil
 	}
@@ -52,16 +48,16 @@ func (rm remnants) Changed(ctx context.Context, id migration.ID, since files.Mom
 		return true, nil
 	}
 	r.State = workload.Exited // a restore has moved the files from where they were received
-	list := kinds.Driver(r.Spec).Inspector.Files(rm.host.here, r).Persistent()
+	list := h.driver(r.Spec).Inspector.Files(h.here, r).Persistent()
 	if t.Transient {
 		list = slices.DeleteFunc(list, func(d files.Dir) bool { return d.Number == files.Layer })
 	}
 	return list.ChangedSince(ctx, since)
 }
 
-// Files implements tree.Remnants.
-func (rm remnants) Files(id migration.ID) workerapi.FilesState {
-	svc := rm.host.moved(id)
+// FilesState says what a target that has rebooted has of the tree's files.
+func (h *Host) FilesState(id migration.ID) workerapi.FilesState {
+	svc := h.moved(id)
 	if svc == nil {
 		return ""
 	}
@@ -80,10 +76,10 @@ func (rm remnants) Files(id migration.ID) workerapi.FilesState {
 // then the host's own.
 func isMissing(v volumes.Volume) bool { return v.Brought && v.On != "" && v.Replaced() }
 
-// SetAside implements tree.Remnants.
-func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
-	here := rm.host.here
-	return rm.onTarget(ctx, id, func(svc *Service, r records.Record) error {
+// SetFilesAside renames the target's files, so that Reservation.Discard and Host.Vacate do not remove them. Idempotent.
+func (h *Host) SetFilesAside(ctx context.Context, id migration.ID) error {
+	here := h.here
+	return h.onTarget(ctx, id, func(svc *Service, r records.Record) error {
 		for _, v := range r.Place.Volumes {
 			to := v.RescuePath()
 			if to == "" || !v.Brought || v.On == "" || !files.Exists(v.Host) || isMissing(v) {
@@ -95,7 +91,7 @@ func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
 			if err := v.Rescue(to); err != nil {
 				return errs.Wrap(err, "set volume %s aside", v.Host)
 			}
-			rm.host.log.Warn("a move was rolled back after the service had run here; its files are set aside", "workload", svc.Name, "dir", to)
+			h.log.Warn("a move was rolled back after the service had run here; its files are set aside", "workload", svc.Name, "dir", to)
 		}
 		if err := here.SetRootAside(r); err != nil {
 			return err
@@ -105,17 +101,16 @@ func (rm remnants) SetAside(ctx context.Context, id migration.ID) error {
 	})
 }
 
-// Stay implements tree.Remnants.
-func (rm remnants) Stay(ctx context.Context, id migration.ID) error {
-	mv := rm.host
-	return rm.onTarget(ctx, id, func(svc *Service, r records.Record) error {
+// Stay is Reservation.Keep for a target that has rebooted. Idempotent.
+func (h *Host) Stay(ctx context.Context, id migration.ID) error {
+	return h.onTarget(ctx, id, func(svc *Service, r records.Record) error {
 		if !r.HasEnded() {
 			return nil
 		}
-		defer mv.attached.Confirm(ctx, svc.Name, id)
-		defer mv.local.Confirm(ctx, svc.Name, id)
-		r.Apply(mv.boot, restart.MovedIn{Crashed: canRestart(r)})
-		return mv.here.Store.Put(r)
+		defer h.attached.Confirm(ctx, svc.Name, id)
+		defer h.local.Confirm(ctx, svc.Name, id)
+		r.Apply(h.boot, restart.MovedIn{Crashed: canRestart(r)})
+		return h.here.Store.Put(r)
 	})
 }
 
@@ -127,7 +122,7 @@ func canRestart(r records.Record) bool {
 }
 
 // hasCrashed reports whether the tree's root is known to have ended with a failure.
-func (s *reservation) hasCrashed() bool {
+func (s *Reservation) hasCrashed() bool {
 	if r := s.svc.Record(); r.HasEnded() {
 		return r.ExitKnown && (r.ExitCode != 0 || r.Signal != 0)
 	}
@@ -136,7 +131,7 @@ func (s *reservation) hasCrashed() bool {
 }
 
 // acceptDeadLocked records a copy that was killed before Accept as this host's workload, and returns the new record.
-func (s *reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
+func (s *Reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
 	r.Epoch, r.Started = r.Epoch+1, time.Now().UTC()
 	s.svc.noteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
 	r.Uncleared = true
@@ -145,9 +140,9 @@ func (s *reservation) acceptDeadLocked(ctx context.Context, r records.Record) re
 	return s.svc.Record()
 }
 
-// KeepsImages implements tree.Remnants.
-func (rm remnants) KeepsImages(images string) bool {
-	return slices.ContainsFunc(rm.host.here.Store.All(), func(r records.Record) bool {
+// KeepsImages reports whether a source needs that directory since SourceTree.Keep.
+func (h *Host) KeepsImages(images string) bool {
+	return slices.ContainsFunc(h.here.Store.All(), func(r records.Record) bool {
 		return r.Kept != nil && r.Kept.Images == images && r.Alive()
 	})
 }

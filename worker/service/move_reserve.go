@@ -17,7 +17,6 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/driver"
-	"drover/worker/driver/kinds"
 	"drover/worker/files"
 	"drover/worker/files/volumes"
 	"drover/worker/keeper"
@@ -26,18 +25,16 @@ import (
 	"drover/worker/probe"
 	"drover/worker/records"
 	"drover/worker/resources"
-	"drover/worker/snapshot"
-	"drover/worker/tree"
+	"drover/worker/restore"
 	"drover/worker/tree/cgroup"
 )
 
-// reservation is what the target of a migration has set up for the incoming tree. It implements tree.Reservation and
-// its parts.
-type reservation struct {
+// Reservation is what the target of a move has set up for the incoming tree.
+type Reservation struct {
 	svc    *Service
 	id     migration.ID
 	rec    records.Record
-	client *keeper.Client
+	client keeper.Keeper
 	hold   engine.Hold
 	*files.Receiver
 	arrival driver.Arrival
@@ -46,10 +43,15 @@ type reservation struct {
 	datagrams queue.Datagrams // set by ExpectDatagrams
 }
 
-// Reserve implements tree.Host. It first removes the ended copies of the workload, and of the other members of its set.
+// Reserve creates what a tree is restored into: keeper, cgroup, network namespace with the fenced address, root,
+// mounts and log files. A second call for the same migration returns the same reservation.
+//
+// common is nil unless the tree shares volumes with other members of its set. Reserve then waits for their calls.
+//
+// It first removes the ended copies of the workload, and of the other members of its set.
 func (h *Host) Reserve(
 	ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
-) (tree.Reservation, error) {
+) (*Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -98,7 +100,8 @@ func (h *Host) Reserve(
 // next worker can clean up after a crash. The caller holds the lock.
 func (svc *Service) reserve(
 	ctx context.Context, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
-) (*reservation, error) {
+) (*Reservation, error) {
+	svc.unfilled.Store(nil)
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: svc.host.boot,
@@ -108,7 +111,7 @@ func (svc *Service) reserve(
 	r.Probation = r.Spec.Restart != "" || r.Spec.Traits().Sandboxed && !inv.Cold
 	r.Expected.Ports = probe.Lasting(inv.Served())
 	r.Place = resources.Awaited(inv.SingleFiles, c)
-	d := kinds.Driver(r.Spec)
+	d := svc.host.driver(r.Spec)
 	if err := d.Target.Expect(ctx, svc.host.here, &r, inv); err != nil {
 		return nil, err
 	}
@@ -177,9 +180,9 @@ func (svc *Service) reserve(
 }
 
 // reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
-func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*reservation, error) {
-	d := kinds.Driver(r.Spec)
-	s := &reservation{svc: svc, id: r.Migration, rec: r, client: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
+func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*Reservation, error) {
+	d := svc.host.driver(r.Spec)
+	s := &Reservation{svc: svc, id: r.Migration, rec: r, client: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
 	if s.Receiver = (&files.Receiver{Workload: svc.Name, List: d.Inspector.Files(svc.host.here, r)}); r.Spec.Traits().OwnTmpfs {
 		s.Staging = svc.host.here.Staging(svc.Name)
 	}
@@ -193,44 +196,41 @@ func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*reser
 	return s, nil
 }
 
-func (s *reservation) Process() tree.TargetProcess     { return s }
-func (s *reservation) Filler() tree.Filler             { return s }
-func (s *reservation) Files() tree.TargetFiles         { return s }
-func (s *reservation) Container() tree.TargetContainer { return s }
-func (s *reservation) Program() tree.TargetProgram     { return s }
+func (s *Reservation) Cgroup() string          { return s.rec.Place.Cgroup }
+func (s *Reservation) Options() engine.Options { return s.arrival.Options() }
+func (s *Reservation) Hold() engine.Hold       { return s.hold }
+func (s *Reservation) Images() string          { return s.svc.host.here.Images(s.svc.Name) }
 
-func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *reservation) Options() engine.Options { return s.arrival.Options() }
-func (s *reservation) Hold() engine.Hold       { return s.hold }
-func (s *reservation) Images() string          { return s.svc.host.here.Images(s.svc.Name) }
-
-// NetNS implements tree.TargetProcess.
-func (s *reservation) NetNS() string {
-	return kinds.Driver(s.rec.Spec).Inspector.NetNS(s.svc.host.here, s.rec)
+// NetNS returns the path of the tree's network namespace, or "".
+func (s *Reservation) NetNS() string {
+	return s.svc.host.driver(s.rec.Spec).Inspector.NetNS(s.svc.host.here, s.rec)
 }
 
-func (s *reservation) Engine() engine.Engine {
+func (s *Reservation) Engine() engine.Engine {
 	return driver.RestoreEngine(s.svc.host.here, s.rec, s.arrival, s.client, nil)
 }
 
-func (s *reservation) Inherit() map[string]string {
+func (s *Reservation) Inherit() map[string]string {
 	if path := s.svc.host.here.Address(s.rec.Spec).NetNS(); path != "" {
 		return map[string]string{driver.NetKey: path}
 	}
 	return nil
 }
 
-// Kill implements tree.TargetProcess.
-func (s *reservation) Kill(ctx context.Context) error {
+// Kill kills the tree, held or not, and waits until no process is left. Its files stay. Idempotent.
+func (s *Reservation) Kill(ctx context.Context) error {
 	r := s.svc.Record()
 	if r.Migration != s.id || r.Role != migration.Target || r.Place.Cgroup == "" {
 		return nil
 	}
-	return keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
+	return s.client.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
 }
 
-// Accept implements tree.Reservation. epoch is that of the verdict.
-func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
+// Accept records the released tree as this host's workload at the new epoch, lifts the fence and announces the
+// address, unless the tree has crashed. pid is the tree's root; stopped is true if it was released stopped.
+//
+// epoch is that of the verdict.
+func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
 	unlock, err := s.svc.Lock(ctx)
 	if err != nil {
 		return err
@@ -285,7 +285,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 }
 
 // rootState reports whether the accepted tree's root still runs, or else how it has ended.
-func (s *reservation) rootState() (alive bool, code *int, signal int) {
+func (s *Reservation) rootState() (alive bool, code *int, signal int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	r := s.svc.Record()
@@ -311,7 +311,7 @@ func (s *reservation) rootState() (alive bool, code *int, signal int) {
 }
 
 // Discard removes the reservation and its tree, even an accepted one. Idempotent.
-func (s *reservation) Discard(ctx context.Context) error {
+func (s *Reservation) Discard(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	unlock, err := s.svc.Lock(ctx)
@@ -341,23 +341,33 @@ func (s *reservation) Discard(ctx context.Context) error {
 	return nil
 }
 
-// Fills implements tree.Filler.
-func (s *reservation) Fills(ctx context.Context) error {
-	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Possible(ctx)
+// Fills checks that this host can fill in memory after a lazy restore (engine.RestoreRequest.Lazy). If it cannot,
+// an errs.Unavailable gives the reason.
+func (s *Reservation) Fills(ctx context.Context) error {
+	return restore.FillerOf(s.svc.host.here, s.svc.Name).Possible(ctx)
 }
 
-// Fill implements tree.Filler.
-func (s *reservation) Fill(ctx context.Context, memory filler.Files, eager bool) (letGo func(), err error) {
-	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Start(ctx, s.Cgroup(), memory, eager)
+// Fill starts a filler that waits for a lazy restore from Images. The caller keeps ownership of memory; the filler
+// reads it when the restore starts, and then runs until every page is in place, even if this process dies. Call
+// letGo once the restore is held or abandoned. eager fills everything before the release (filler.Config.Eager).
+func (s *Reservation) Fill(ctx context.Context, memory filler.Files, eager bool) (letGo func(), err error) {
+	return restore.FillerOf(s.svc.host.here, s.svc.Name).Start(ctx, s.Cgroup(), memory, eager)
 }
 
-// Filling implements tree.Filler.
-func (s *reservation) Filling() (tree.Filling, error) {
-	return snapshot.FillerOf(s.svc.host.here, s.svc.Name).Filling()
+// Filling returns the filler's progress, even if an earlier worker started it. errs.Failed means that it exited
+// early: a released tree is dead or must be killed. errs.NotFound means that there is no filler. After any other
+// error its state is unknown.
+func (s *Reservation) Filling() (keeper.Filling, error) {
+	f, err := restore.FillerOf(s.svc.host.here, s.svc.Name).Filling()
+	if earlier := s.svc.unfilled.Load(); earlier != nil && errs.KindOf(err) == errs.NotFound {
+		err = *earlier
+	}
+	return f, err
 }
 
-// Keep implements tree.Reservation.
-func (s *reservation) Keep(ctx context.Context) error {
+// Keep hands a tree that was a service on its source to this host's service manager, in the background. It is
+// called when the migration is confirmed. A tree that has crashed is started again. Idempotent.
+func (s *Reservation) Keep(ctx context.Context) error {
 	unlock, err := s.svc.Lock(ctx)
 	if err != nil {
 		return err
@@ -399,7 +409,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 
 // unfenceCrashed lifts the fence that Accept has left around a crashed tree, if its end is not recorded yet. An end that
 // is recorded after the move keeps the address as it is, for the service's next tree.
-func (s *reservation) unfenceCrashed(ctx context.Context, r records.Record) error {
+func (s *Reservation) unfenceCrashed(ctx context.Context, r records.Record) error {
 	at := s.svc.host.here.Address(r.Spec)
 	if !r.Alive() || r.State == workload.Fenced || !address.IsOnlyFenced(at) {
 		return nil

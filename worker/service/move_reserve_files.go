@@ -17,18 +17,18 @@ import (
 	"drover/worker/resources"
 )
 
-// Wanted implements tree.TargetFiles.
-func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
+// Wanted returns what the source must Supply, or nil if this host's files suffice.
+func (s *Reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
 
-// Update implements tree.TargetFiles.
-func (s *reservation) Update(ctx context.Context, in io.Reader) error {
+// Update applies the output of SourceFiles.Mirror.
+func (s *Reservation) Update(ctx context.Context, in io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Receiver.Update(ctx, in)
 }
 
-// TakeLocal implements tree.TargetFiles.
-func (s *reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
+// TakeLocal answers SourceFiles.OfferLocal.
+func (s *Reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	arrival, err := s.svc.host.local.Receive(ctx, s.id, inv, conn)
@@ -38,9 +38,11 @@ func (s *reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, co
 	return err
 }
 
-// Tell implements tree.TargetFiles. It also offers a volume's outdated copy or what was set aside for it, which may hold
+// Tell answers SourceFiles.Ask.
+//
+// It also offers a volume's outdated copy or what was set aside for it, which may hold
 // similar files from an earlier move or from a package.
-func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
+func (s *Reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	begun := time.Now()
@@ -72,8 +74,8 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	return err
 }
 
-// Sync implements tree.TargetFiles.
-func (s *reservation) Sync(ctx context.Context) error {
+// Sync flushes the received files to disk.
+func (s *Reservation) Sync(ctx context.Context) error {
 	r := s.svc.Record()
 	if r.Cold == nil && r.State == records.Reserved && r.Spec.IsContainer() {
 		return errs.New(errs.Failed, "service %s has ended before its container manager had it", s.svc.Name)
@@ -93,12 +95,12 @@ func (s *reservation) Sync(ctx context.Context) error {
 	})
 }
 
-// TakeImage implements tree.TargetContainer.
-func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
+// TakeImage answers Source.SendImage.
+func (s *Reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 	return s.arrival.Receive(ctx, driver.Image, conn, &s.writing)
 }
 
-// TakeRecords implements tree.TargetContainer.
-func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
+// TakeRecords answers Source.SendRecords. The restore of a container starts only afterwards.
+func (s *Reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
 	return s.arrival.Receive(ctx, driver.Records, conn, &s.writing)
 }

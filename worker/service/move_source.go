@@ -7,45 +7,43 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/calls"
-	"drover/engine/inject"
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/worker/driver"
-	"drover/worker/driver/kinds"
 	"drover/worker/host/mounts"
 	"drover/worker/keeper"
 	"drover/worker/records"
 	"drover/worker/resources"
-	"drover/worker/tree"
 	"drover/worker/tree/cgroup"
 )
 
-// sourceTree is a process tree that a migration has acquired on its source. It implements tree.SourceTree and its
-// parts.
-type sourceTree struct {
+// Source is a service whose tree a move has acquired, on the host that it is to leave.
+type Source struct {
 	svc    *Service
 	id     migration.ID
 	rec    records.Record // as it was acquired
 	driver driver.Driver
-	client *keeper.Client
+	client keeper.Keeper
 	opts   engine.Options
 	hold   engine.Hold
 	kept   keptPackets
 	checks atomic.Pointer[func()] // ends HoldChecks
 }
 
-// Acquire implements tree.Host. It is idempotent for the same migration.
-func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+// Acquire assigns a local workload's tree to a live move. Until the tree is returned, the workload is "migrating",
+// and any other migration, stop or checkpoint fails with errs.Conflict.
+//
+// It is idempotent for the same migration.
+func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (*Source, error) {
 	return h.acquireFor(ctx, name, epoch, id, nil)
 }
 
 // acquireFor is Acquire, for a cold move unless cold is nil.
 func (h *Host) acquireFor(
 	ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold,
-) (tree.SourceTree, error) {
+) (*Source, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
@@ -83,7 +81,7 @@ func (h *Host) acquireFor(
 	if r.State == workload.Running {
 		r.KeepStopped = resources.StoppedIn(r.Pids())
 	}
-	if err := kinds.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
+	if err := h.driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return nil, err
 	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
@@ -98,9 +96,9 @@ func (h *Host) acquireFor(
 	return src, nil
 }
 
-// sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
-func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*sourceTree, error) {
-	src := &sourceTree{svc: svc, id: r.Migration, rec: r, driver: kinds.Driver(r.Spec), client: svc.host.here.Keeper(svc.Name).For(r.Migration)}
+// sourceOf builds a Source from r, with its dump options and its keeper's hold.
+func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*Source, error) {
+	src := &Source{svc: svc, id: r.Migration, rec: r, driver: svc.host.driver(r.Spec), client: svc.host.here.Keeper(svc.Name).For(r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}
@@ -117,18 +115,12 @@ func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*sourceTree
 	return src, nil
 }
 
-func (src *sourceTree) Process() tree.SourceProcess     { return src }
-func (src *sourceTree) Files() tree.SourceFiles         { return src }
-func (src *sourceTree) Network() tree.SourceNetwork     { return src }
-func (src *sourceTree) Container() tree.SourceContainer { return src }
-func (src *sourceTree) Program() tree.SourceProgram     { return src }
+func (src *Source) Tree() engine.Tree { return src.driver.Inspector.Trees(src.rec)[0] }
+func (src *Source) Hold() engine.Hold { return src.hold }
 
-func (src *sourceTree) Tree() engine.Tree { return src.driver.Inspector.Trees(src.rec)[0] }
-func (src *sourceTree) Hold() engine.Hold { return src.hold }
+func (src *Source) Engine() engine.Engine { return src.svc.dumpEngine(src.client, src.rec) }
 
-func (src *sourceTree) Engine() engine.Engine { return src.svc.dumpEngine(src.client, src.rec) }
-
-func (src *sourceTree) Options() engine.Options {
+func (src *Source) Options() engine.Options {
 	src.svc.host.mu.Lock()
 	defer src.svc.host.mu.Unlock()
 	opts := src.opts
@@ -142,46 +134,45 @@ func (src *sourceTree) Options() engine.Options {
 	return opts
 }
 
-func (src *sourceTree) group() cgroup.Group { return cgroup.Group(src.rec.Place.Cgroup) }
+func (src *Source) group() cgroup.Group { return cgroup.Group(src.rec.Place.Cgroup) }
 
-func (src *sourceTree) Freeze(ctx context.Context) error {
+func (src *Source) Freeze(ctx context.Context) error {
 	if err := src.group().Freeze(ctx); err != nil {
 		return err
 	}
 	return src.showState(ctx, workload.HeldState)
 }
 
-// Refreeze implements tree.SourceProcess.
-func (src *sourceTree) Refreeze(ctx context.Context) (thawed bool, err error) {
+// Refreeze freezes a held tree again if somebody has thawed it, and reports whether that was so. It is cheap otherwise.
+func (src *Source) Refreeze(ctx context.Context) (thawed bool, err error) {
 	return cgroup.Group(src.Tree().Cgroup).Refreeze(ctx)
 }
 
-func (src *sourceTree) Thaw(ctx context.Context) error {
+func (src *Source) Thaw(ctx context.Context) error {
 	if err := src.client.Undo(ctx, src.Tree()); err != nil {
 		return err
 	}
 	return src.showState(ctx, workload.Migrating)
 }
 
-// Throttle implements tree.SourceProcess.
-func (src *sourceTree) Throttle() (tree.Throttle, error) {
-	if !inject.Supported {
-		return cgroup.NewThrottle(src.group())
-	}
-	return cgroup.NewResumingThrottle(src.group(), calls.NewResumer(keeper.StartInjector, src.svc.host.log))
+// Throttle prepares to limit the running tree's CPU time; see cgroup.NewThrottle. Unthrottle removes a throttle
+// that a dead worker left behind, but does not thaw the tree: Thaw does.
+func (src *Source) Throttle() (keeper.Throttle, error) {
+	return src.client.Throttle(src.Tree(), src.svc.host.log)
 }
 
-// Unthrottle implements tree.SourceProcess.
-func (src *sourceTree) Unthrottle(before string) error { return src.group().Unthrottle(before) }
+// Unthrottle removes a throttle that a dead worker has left. It does not thaw the tree: Thaw does.
+func (src *Source) Unthrottle(before string) error { return src.client.Unthrottle(src.Tree(), before) }
 
-// HoldChecks implements tree.SourceProcess.
-func (src *sourceTree) HoldChecks(ctx context.Context) {
+// HoldChecks lets a running health check of a container end, and delays further ones until Return or Leave. Call it
+// once, shortly before the freeze.
+func (src *Source) HoldChecks(ctx context.Context) {
 	release := src.driver.Inspector.HoldChecks(ctx, src.svc.host.log, src.rec.Spec, src.rec.Place.Cgroup)
 	src.checks.Store(&release)
 }
 
 // releaseChecks undoes HoldChecks, if that was called.
-func (src *sourceTree) releaseChecks() {
+func (src *Source) releaseChecks() {
 	if release := src.checks.Swap(nil); release != nil {
 		(*release)()
 	}
@@ -189,7 +180,7 @@ func (src *sourceTree) releaseChecks() {
 
 // showState changes a source tree's state in memory only. That avoids an fsync in the pause; a restarted worker
 // reads the state from the cgroup.
-func (src *sourceTree) showState(_ context.Context, s workload.State) error {
+func (src *Source) showState(_ context.Context, s workload.State) error {
 	src.svc.host.here.Store.Change(src.svc.Name, func(r *records.Record) {
 		if r.Migration == src.id && r.Role == migration.Source && r.Alive() {
 			r.State = s
@@ -198,8 +189,10 @@ func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 	return nil
 }
 
-// Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
-func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
+// Return undoes Host.Acquire: the workload continues here, at its old epoch or a reclaimed one.
+//
+// Any hold must have been ended, or the tree would run while CRIU is still attached.
+func (src *Source) Return(ctx context.Context, epoch migration.Epoch) error {
 	defer src.kept.close()
 	defer src.svc.supervise()
 	defer src.releaseChecks()
@@ -237,8 +230,10 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 	}, "give back")
 }
 
-// Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
-func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
+// Leave ends the workload here because it has moved. final is Dead (remove everything) or Stopped (keep it fenced).
+//
+// It advances the epoch by one, as the verdict did.
+func (src *Source) Leave(ctx context.Context, final migration.FinalState) error {
 	src.kept.close()
 	src.releaseChecks()
 	defer src.svc.host.servers.Update() // its clients that stay must reach no successor
@@ -284,9 +279,12 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 	}, "leave")
 }
 
-// Keep implements tree.SourceTree. The hold is neither committed nor aborted: the one would kill the tree, and the other
+// Keep is Leave for a tree whose copy has died on the target. It leaves the tree held and fenced, until the
+// coordinators remove or continue it. images is the migration's directory of images, which the hold still needs.
+//
+// The hold is neither committed nor aborted: the one would kill the tree, and the other
 // would let it run.
-func (src *sourceTree) Keep(ctx context.Context, images string) error {
+func (src *Source) Keep(ctx context.Context, images string) error {
 	src.kept.close()
 	defer src.releaseChecks()
 	err := src.settle(ctx, func(r *records.Record) error {
@@ -315,7 +313,7 @@ func (src *sourceTree) Keep(ctx context.Context, images string) error {
 
 // settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later
 // calls do nothing.
-func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error, what string) error {
+func (src *Source) settle(ctx context.Context, f func(*records.Record) error, what string) error {
 	unlock, err := src.svc.Lock(ctx)
 	if err != nil {
 		return err
@@ -337,14 +335,15 @@ func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error
 	return src.svc.host.here.Store.Put(r)
 }
 
-// Memory implements tree.SourceProcess.
-func (src *sourceTree) Memory() (tree.Memory, error) { return track.OpenStill(src.Tree()) }
+// Memory opens the memory of a tree that is held by a lazy dump (engine.DumpRequest.Lazy). The caller closes it.
+func (src *Source) Memory() (track.Memory, error) { return src.client.OpenMemory(src.Tree()) }
 
-// Paused implements tree.SourceTree.
-func (src *sourceTree) Paused() bool { return src.rec.Before == workload.Stopped }
+// Paused reports whether the tree was waiting for `drover continue` when it was acquired.
+func (src *Source) Paused() bool { return src.rec.Before == workload.Stopped }
 
-// Disarm implements tree.SourceTree.
-func (src *sourceTree) Disarm(ctx context.Context) error {
+// Disarm stops the service manager of an adopted tree from restarting it here, even after a reboot, and from
+// killing it for being paused. The tree keeps running. Return undoes this; Leave does not. Idempotent.
+func (src *Source) Disarm(ctx context.Context) error {
 	unlock, err := src.svc.Lock(ctx)
 	if err != nil {
 		return err

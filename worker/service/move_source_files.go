@@ -43,7 +43,7 @@ func (o *outgoing) close() {
 }
 
 // outgoing returns this migration's, and creates it if needed.
-func (src *sourceTree) outgoing() *outgoing {
+func (src *Source) outgoing() *outgoing {
 	mv := src.svc.host
 	mv.mu.Lock()
 	defer mv.mu.Unlock()
@@ -58,7 +58,7 @@ func (src *sourceTree) outgoing() *outgoing {
 }
 
 // list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
-func (src *sourceTree) list() (files.List, error) {
+func (src *Source) list() (files.List, error) {
 	o, list := src.outgoing(), src.files().In(src.commonVolumes())
 	src.svc.host.mu.Lock()
 	wanted, root := o.programs, o.root
@@ -79,8 +79,9 @@ func (src *sourceTree) list() (files.List, error) {
 	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), wanted.Check())
 }
 
-// Mirror implements tree.SourceFiles.
-func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
+// Mirror writes to out the changes that bring the target's copy of the files up to date. It also flushes shared
+// volumes, so that every host sees what was written to them. After an error the state of the copy is undefined.
+func (src *Source) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := src.list()
 	if picker := src.outgoing().local; picker != nil && err == nil {
 		var dir files.Dir
@@ -93,8 +94,9 @@ func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out 
 	return found, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
 }
 
-// OfferLocal implements tree.SourceFiles.
-func (src *sourceTree) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
+// OfferLocal offers the host's local files to TargetFiles.TakeLocal at the other end of conn. Mirror then sends those
+// that the target wants. For a target that cannot take any, conn is nil: it then fails if the tree needs some.
+func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
 	if conn == nil {
 		return src.svc.host.local.MayGoWithout(ctx, src.rec, target)
 	}
@@ -102,8 +104,9 @@ func (src *sourceTree) OfferLocal(ctx context.Context, target string, conn io.Re
 	return err
 }
 
-// Tmpfs implements tree.SourceFiles.
-func (src *sourceTree) Tmpfs() (changed bool, err error) {
+// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
+// Mirror sends their files too, and Options excludes them from the dump.
+func (src *Source) Tmpfs() (changed bool, err error) {
 	if !src.rec.Spec.Traits().OwnTmpfs || src.rec.Cold != nil {
 		return false, nil
 	}
@@ -114,8 +117,10 @@ func (src *sourceTree) Tmpfs() (changed bool, err error) {
 	return src.outgoing().sender.Meet(here), nil
 }
 
-// Ask implements tree.SourceFiles.
-func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
+// Ask asks TargetFiles.Tell at the other end of conn for earlier versions of the tree's files, before any is sent.
+// reserve grants memory for their digests. Ask returns the bytes that the target has; after an error none of them is
+// used.
+func (src *Source) Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
 	list, err := src.list()
 	if err != nil {
 		return 0, err
@@ -123,8 +128,9 @@ func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, 
 	return src.outgoing().sender.Ask(ctx, list, reserve, conn)
 }
 
-// Supply implements tree.SourceFiles.
-func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
+// Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
+// Mirror.
+func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := src.rec.Spec.Traits(); {
 	case src.rec.Spec.IsContainer(), w.Root && !t.Sandboxed:
 		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.svc.Name)
@@ -156,8 +162,9 @@ func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 // A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
 // is not mounted: the tree sees it at its host path.
 
-// AddFound implements tree.SourceFiles.
-func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
+// AddFound sets the tree's discovered volumes (workload.Spec.Found) to dirs, until Return. Call it before any file
+// is sent. It fails with errs.Conflict if dirs omits one that arrived here with the tree. Idempotent.
+func (src *Source) AddFound(ctx context.Context, dirs []string) error {
 	dirs, err := src.withStaying(dirs)
 	if err != nil || slices.Equal(src.rec.Spec.Found(), dirs) {
 		return err
@@ -181,16 +188,17 @@ func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	return nil
 }
 
-// CheckNamed implements tree.SourceFiles.
-func (src *sourceTree) CheckNamed(want []workload.Volume) error { return src.rec.CheckNamed(want) }
+// CheckNamed fails unless the tree has the named volumes that the target expects.
+func (src *Source) CheckNamed(want []workload.Volume) error { return src.rec.CheckNamed(want) }
 
-// SendImage implements tree.SourceContainer.
-func (src *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
+// SendImage makes sure that the target has the container's image, and reports whether it had to be sent.
+func (src *Source) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
 	return src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Image, conn)
 }
 
-// SendRecords implements tree.SourceContainer.
-func (src *sourceTree) SendRecords(ctx context.Context, conn io.ReadWriter) error {
+// SendRecords sends the container's records and returns once the target's manager is waiting for the tree. That
+// manager stays locked until the verdict. Call it once, after Disarm.
+func (src *Source) SendRecords(ctx context.Context, conn io.ReadWriter) error {
 	_, err := src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Records, conn)
 	return err
 }

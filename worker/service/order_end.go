@@ -12,7 +12,6 @@ import (
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -219,7 +218,7 @@ func (svc *Service) killTree(ctx context.Context, o *ending) error {
 		if r.HasEnded() && r.Service.Name != "" && !r.Service.Disarmed { // its manager may have started another
 			return nil
 		}
-		for _, t := range kinds.Driver(r.Spec).Inspector.Trees(r) {
+		for _, t := range svc.host.driver(r.Spec).Inspector.Trees(r) {
 			err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
 		}
 		return err

@@ -7,7 +7,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/resources"
 )
 
@@ -46,7 +45,7 @@ func (h *Host) release(ctx context.Context, name string, epoch migration.Epoch) 
 		if err := svc.rearmLocked(ctx); err != nil {
 			return err
 		}
-		if r = svc.Record(); r.Alive() && r.Service.Disarmed && kinds.Driver(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
+		if r = svc.Record(); r.Alive() && r.Service.Disarmed && h.driver(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
 			return errs.New(errs.Conflict, "the container of service %s has just ended", name).WithNext("repeat the command")
 		}
 		if err := errors.Join(r.Service.SetDataCheck(ctx, name, nil), resources.LinksOn(h.here).Keep(r.Spec)); err != nil {
@@ -64,7 +63,7 @@ func (h *Host) release(ctx context.Context, name string, epoch migration.Epoch) 
 		if err := h.here.Store.Put(r.Left(max(r.Epoch, epoch))); err != nil { // first, so that the follower does not replace the keeper
 			return err
 		}
-		if err := h.here.EndKeeper(ctx, name); err != nil || r.Boot != h.boot {
+		if err := h.here.Keeper(name).End(ctx); err != nil || r.Boot != h.boot {
 			return err
 		}
 		return h.here.LetGo(ctx, r.Place)

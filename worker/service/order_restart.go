@@ -9,7 +9,6 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -137,7 +136,7 @@ func (svc *Service) endForRestart(ctx context.Context, next *workload.Spec, grac
 			return r.Service.MayStartAgain(ctx)
 		}
 		following := r.Next(svc.host.boot)
-		if err := kinds.Driver(r.Spec).Lifecycle.CheckAgain(ctx, svc.host.here, &following); err != nil {
+		if err := svc.host.driver(r.Spec).Lifecycle.CheckAgain(ctx, svc.host.here, &following); err != nil {
 			return err
 		}
 		return svc.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now

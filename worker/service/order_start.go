@@ -8,7 +8,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/host/accounts"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -50,7 +49,7 @@ func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 		return workload.Status{}, err
 	}
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
-		err := kinds.Driver(spec).Lifecycle.Attach(ctx, h.here, r, u)
+		err := h.driver(spec).Lifecycle.Attach(ctx, h.here, r, u)
 		if s := old.Service; s.Name != "" && s.Service == r.Service.Service { // somebody has started it in spite of drover
 			r.Service.Disarmed, r.Service.Pinned = s.Disarmed, s.Pinned && old.Listed()
 			r.Service.Returns = s.Disarmed || s.Pinned

@@ -7,7 +7,6 @@ import (
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/driver/kinds"
 	"drover/worker/output"
 )
 
@@ -23,7 +22,7 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 		exit = nil
 	}
 	if !r.Spec.Traits().OwnOutput {
-		log, err := kinds.Driver(r.Spec).Inspector.Log(r)
+		log, err := h.driver(r.Spec).Inspector.Log(r)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/tree/cgroup"
@@ -95,7 +94,7 @@ func (h *Host) Relinquish(ctx context.Context, name string) error {
 		return nil
 	}
 	now := r
-	kinds.Driver(r.Spec).Guard.Renew(ctx, h.here, &now)
+	h.driver(r.Spec).Guard.Renew(ctx, h.here, &now)
 	if err := checkNotRunning(ctx, now); err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/tree/cgroup"
@@ -27,7 +26,7 @@ func (svc *Service) abandonLocked(ctx context.Context, r records.Record) error {
 	if err := svc.host.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(kinds.Driver(r.Spec).Guard.Relinquish(r), svc.disarmLocked(ctx, &r, false)); err != nil {
+	if err := errors.Join(svc.host.driver(r.Spec).Guard.Relinquish(r), svc.disarmLocked(ctx, &r, false)); err != nil {
 		return err
 	}
 	svc.host.log.Error("a migration's source was abandoned: its workload has moved on", "workload", svc.Name, "migration", r.Migration)

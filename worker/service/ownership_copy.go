@@ -6,7 +6,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/records"
 	"drover/worker/resources"
 	"drover/worker/tree/cgroup"
@@ -42,7 +41,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	if r.Alive() {
 		return errs.New(errs.Conflict, "service %s is %s on this host again", name, r.State)
 	}
-	if err := kinds.Driver(r.Spec).Guard.Relinquish(r); err != nil {
+	if err := h.driver(r.Spec).Guard.Relinquish(r); err != nil {
 		return err
 	}
 	if keepFiles {

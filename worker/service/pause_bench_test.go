@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,12 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"drover/engine/track"
 	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
-	"drover/worker/keeper"
 	"drover/worker/snapshot"
-	"drover/worker/tree"
 )
 
 var pauseSizes = flag.String("pauses", "64M,256M,1G", "restore points: memory of the programs whose pauses are measured")
@@ -47,10 +43,7 @@ func BenchmarkPauses(b *testing.B) {
 
 // measurePauses takes restore points of a workload that nobody keeps, and returns how many milliseconds each step took: medians.
 func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, error) {
-	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	taking, err := h.PointsOf(ctx, s.Name, func(_ context.Context, _ string, source tree.SourceTree) (track.Tracker, error) {
-		return track.NewWP(source.Tree(), keeper.StartInjector, log), nil
-	})
+	taking, err := h.PointsOf(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}

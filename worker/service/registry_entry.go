@@ -37,10 +37,11 @@ type Service struct {
 	unsaved atomic.Bool   // see KeepLocked
 
 	// The life of its trees.
-	endOrders    atomic.Int64 // counts the orders to end its tree
-	wakeups      atomic.Int64 // calls of awaitNext since its task began; 0 if none runs
-	keeperQuits  atomic.Bool  // the keeper was told to quit, so its end deserves no warning
-	testedKeeper atomic.Value // see mayHideFilter
+	endOrders    atomic.Int64          // counts the orders to end its tree
+	unfilled     atomic.Pointer[error] // why the filler of the latest tree has failed; its own report goes with the tree
+	wakeups      atomic.Int64          // calls of awaitNext since its task began; 0 if none runs
+	keeperQuits  atomic.Bool           // the keeper was told to quit, so its end deserves no warning
+	testedKeeper atomic.Value          // see mayHideFilter
 	outputTender output.Tender
 
 	// Its restore points.

@@ -10,7 +10,6 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/files/programs"
 	"drover/worker/records"
 	"drover/worker/tree/cgroup"
@@ -102,7 +101,7 @@ func (svc *Service) Status() workload.Status {
 	resident := int64(0)
 	var pids []int
 	var groups []cgroup.Group
-	for _, t := range kinds.Driver(r.Spec).Inspector.Trees(r) {
+	for _, t := range svc.host.driver(r.Spec).Inspector.Trees(r) {
 		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
 		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
 	}

@@ -12,7 +12,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/barrier"
 	"drover/worker/driver/container/manager"
-	"drover/worker/driver/kinds"
 	"drover/worker/files/local"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -106,14 +105,14 @@ func (h *Host) restoreAs(
 	attachedNotes = append(attachedNotes, localNotes...)
 	var installed resources.Undo
 	defer installed.Run(ctx, h.log)
-	if err := kinds.Driver(r.Spec).Storer.Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
+	if err := h.driver(r.Spec).Storer.Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Cold: m.FilesOnly, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
 		service.Container = &c.Needs
 	}
-	if err := kinds.Driver(r.Spec).Target.ExpectService(ctx, h.here, &r, service); err != nil {
+	if err := h.driver(r.Spec).Target.ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
 	}
 	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
@@ -145,7 +144,7 @@ func (h *Host) restoreAs(
 			return err
 		}
 		h.servers.Arrive(name, m.Servers, barrier.RestoreMemberOf(ctx).Names())
-		x := snapshot.Restoration{Host: h.here, Driver: kinds.Driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && h.cfg.restoresLazily(ctx)}
+		x := snapshot.Restoration{Host: h.here, Driver: h.driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && h.cfg.restoresLazily(ctx)}
 		if x.Set = barrier.RestoreMemberOf(ctx); m.FilesOnly {
 			err = svc.startAfresh(ctx, x, r, u)
 		} else {

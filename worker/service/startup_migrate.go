@@ -11,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/files"
 	"drover/worker/files/volumes"
@@ -262,7 +261,7 @@ func (svc *Service) addProjectLocked(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := kinds.Driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
+	if err := svc.host.driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return err
 	}
 	svc.KeepLocked(r)

@@ -11,6 +11,7 @@ import (
 	"drover/worker/keeper"
 	"drover/worker/records"
 	"drover/worker/resources"
+	"drover/worker/restore"
 	"drover/worker/snapshot"
 )
 
@@ -39,7 +40,7 @@ func (svc *Service) letRun(ctx context.Context, r records.Record) error {
 	if err != nil || hold == nil {
 		return err
 	}
-	if err := snapshot.CommitVouched(ctx, hold); err != nil {
+	if err := restore.CommitVouched(ctx, hold); err != nil {
 		return err
 	}
 	return errors.Join(k.Forget(ctx), snapshot.Reach(ctx, svc.host.here, r))
@@ -67,7 +68,7 @@ func (svc *Service) keepStarted(r records.Record, s keeper.State) (err error) {
 
 // forgetAdopted abandons an interrupted adoption. The tree keeps running in its current cgroup.
 func (svc *Service) forgetAdopted(ctx context.Context, r records.Record) error {
-	if err := svc.host.here.EndKeeper(ctx, svc.Name); err != nil {
+	if err := svc.host.here.Keeper(svc.Name).End(ctx); err != nil {
 		return err
 	}
 	return svc.host.here.Store.Put(r.Left(r.Epoch))

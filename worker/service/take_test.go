@@ -22,12 +22,11 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/keeper"
 	"drover/worker/points"
-	"drover/worker/tree"
 )
 
 // watching is a PointTracking by the wp tracker.
-func watching(_ context.Context, _ string, source tree.SourceTree) (track.Tracker, error) {
-	return track.NewWP(source.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
+func watching(_ context.Context, _ string, t engine.Tree) (track.Tracker, error) {
+	return track.NewWP(t, keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
 }
 
 // failing is an engine that fails in the freeze of a dump, when the program's memory and files are being copied: by
@@ -68,10 +67,10 @@ func (f *failing) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold
 func (h *Host) dieInPoint(ctx context.Context, s step) error {
 	cancelled, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, err := h.PointsOf(cancelled, s.Name, watching); err == nil {
+	if _, err := h.PointsOf(cancelled, s.Name); err == nil {
 		return errors.New("a cancelled call of PointsOf has returned no error")
 	}
-	taken, err := h.PointsOf(ctx, s.Name, watching)
+	taken, err := h.PointsOf(ctx, s.Name)
 	if err != nil {
 		return err
 	}
@@ -144,7 +143,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 	return points.NewGuard(points.GuardConfig{
 		Host: "alpha", Log: log,
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
-			taken, err := h.PointsOf(ctx, name, watching)
+			taken, err := h.PointsOf(ctx, name)
 			if t, ok := taken.(*Taker); ok && fails != "" {
 				t.Engine = &failing{Engine: t.Engine, how: fails}
 			}

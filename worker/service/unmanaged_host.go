@@ -11,7 +11,6 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/driver/container/manager"
-	"drover/worker/driver/kinds"
 	"drover/worker/driver/supervisor"
 	"drover/worker/host/mounts"
 	"drover/worker/records"
@@ -71,6 +70,6 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 
 // Locate returns the status that the running tree of spec would have if it were adopted. It changes nothing.
 func (h *Host) Locate(ctx context.Context, spec workload.Spec) (workload.Status, error) {
-	t, err := kinds.Driver(spec).Lifecycle.Locate(ctx, h.here, spec)
+	t, err := h.driver(spec).Lifecycle.Locate(ctx, h.here, spec)
 	return workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: t.Pid, Cgroup: t.Cgroup}, err
 }

@@ -24,7 +24,7 @@ import (
 	"drover/worker/network"
 	"drover/worker/records"
 	"drover/worker/resources"
-	"drover/worker/tree"
+	"drover/worker/restore"
 	"drover/worker/tree/pids"
 )
 
@@ -69,7 +69,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		u.Add(func(context.Context) error { return h.RemoveMountPoints(r.Spec, r.Place) })
 	}
 	u.Add(func(ctx context.Context) error { return x.Driver.Lifecycle.Remove(ctx, h, *r, resources.KeepFiles) })
-	var k *keeper.Client
+	var k keeper.Keeper
 	if err := x.Set.Prepare(ctx, func() (err error) { k, err = x.Driver.Target.Prepare(ctx, h, r); return err }); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	}
 	u.Add(hold.Abort)
 	if req.Lazy {
-		if err := FillerOf(h, r.Spec.Name).vouched(ctx); err != nil {
+		if err := restore.FillerOf(h, r.Spec.Name).Vouched(ctx); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	}
 	ctx, cancel := wait.WithGrace(ctx, finishWithin)
 	defer cancel()
-	if err := CommitVouched(ctx, hold); err != nil {
+	if err := restore.CommitVouched(ctx, hold); err != nil {
 		return err
 	}
 	s, err := k.State(ctx)
@@ -200,7 +200,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
-func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
+func (x Restoration) rebuild(ctx context.Context, r *records.Record, k keeper.Keeper, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
 	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a hook may add to it
 	if x.Host.Drill && r.Spec.Traits().Sandboxed {
 		layers, err := x.Host.Cover(ctx, k, r.Spec, driver.VolumeKey)
@@ -226,7 +226,7 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 	hold, err := driver.RestoreEngine(x.Host, *r, arrival, k, &missed).Restore(ctx, req)
 	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), missed)
 	if err != nil && req.Lazy {
-		err = tree.WithFillerError(err, FillerOf(x.Host, r.Spec.Name).Filling)
+		err = restore.WithFillerError(err, restore.FillerOf(x.Host, r.Spec.Name).Filling)
 	}
 	return hold, err
 }

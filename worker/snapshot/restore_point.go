@@ -16,6 +16,7 @@ import (
 	"drover/worker/points"
 	"drover/worker/records"
 	"drover/worker/resources"
+	"drover/worker/restore"
 )
 
 // pointImages are a restore point's images, assembled on tmpfs. If this host can use a filler, they omit the memory,
@@ -89,7 +90,7 @@ func omitsPages(images string) (omits bool, err error) {
 // open makes the images ready for the restore of a tree in that cgroup.
 func (p *pointImages) open(ctx context.Context, cgroup string) (err error) {
 	if p.lazily {
-		if p.letGo, err = FillerOf(p.h, p.name).fillFrom(ctx, cgroup, p.kept, p.stored); err != nil {
+		if p.letGo, err = p.startFiller(ctx, cgroup); err != nil {
 			return errs.New(errs.KindOf(err), "start reading the memory of a restore point: %w", err)
 		}
 	}
@@ -97,10 +98,11 @@ func (p *pointImages) open(ctx context.Context, cgroup string) (err error) {
 	return err
 }
 
-// fillFrom starts a filler for a restore point's memory.
-func (s Filler) fillFrom(ctx context.Context, cgroup string, kept points.Kept, images string) (letGo func(), err error) {
+// startFiller starts a filler for a restore point's memory.
+func (p *pointImages) startFiller(ctx context.Context, cgroup string) (letGo func(), err error) {
 	none := func() {}
-	index, err := kept.Index(images)
+	kept := p.kept
+	index, err := kept.Index(p.stored)
 	if err != nil {
 		return none, err
 	}
@@ -117,7 +119,7 @@ func (s Filler) fillFrom(ctx context.Context, cgroup string, kept points.Kept, i
 		return none, err
 	}
 	defer pages.Close()
-	if letGo, err = s.Start(ctx, cgroup, filler.Files{Index: file, Pages: pages}, false); err != nil {
+	if letGo, err = restore.FillerOf(p.h, p.name).Start(ctx, cgroup, filler.Files{Index: file, Pages: pages}, false); err != nil {
 		return none, err
 	}
 	return letGo, nil

@@ -47,7 +47,7 @@ func (target) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 }
 
 // Prepare implements driver.Target. The container's runtime makes the cgroup later.
-func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	return h.Make(ctx, r.Spec, &r.Place, true, r.Place.Container.MakeStaging)
 }
 

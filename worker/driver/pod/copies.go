@@ -41,7 +41,7 @@ func (d source) Refresh(ctx context.Context, r *records.Record) error {
 
 // Prepare implements driver.Target. It removes a new volume's empty lost+found, which comes back if the source has one.
 // Some programs do not start beside it, and the init container that has removed it does not run again.
-func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	for _, v := range copies(*r) {
 		dir, err := v.Open()
 		if err != nil {

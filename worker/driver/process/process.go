@@ -222,7 +222,7 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 
 // Watch attaches the workload's address, and starts a keeper for the running tree whose first process is root.
 func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, root int) error {
-	u.Add(func(ctx context.Context) error { return h.EndKeeper(ctx, r.Spec.Name) })
+	u.Add(func(ctx context.Context) error { return h.Keeper(r.Spec.Name).End(ctx) })
 	if r.Last == nil { // else the host keeps it for the service
 		if err := checkAddress(ctx, h, r.Spec); err != nil {
 			return err

@@ -27,7 +27,7 @@ func (inspector) Files(h *resources.Host, r records.Record) files.List {
 }
 
 // Prepare implements driver.Target.
-func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	if r.Options.Seated && r.Service.Name == "" {
 		return nil, errs.New(errs.Refused, "the service has a sandbox, and this host lacks the unit that makes it").WithNext("install the service here")
 	}

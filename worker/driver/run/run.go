@@ -167,7 +167,7 @@ func start(ctx context.Context, h *resources.Host, r *records.Record) error {
 }
 
 // makePlace makes a place with the tree's root, output and cgroup.
-func makePlace(ctx context.Context, h *resources.Host, s workload.Spec, p *records.Place, fenced bool) (*keeper.Client, error) {
+func makePlace(ctx context.Context, h *resources.Host, s workload.Spec, p *records.Place, fenced bool) (keeper.Keeper, error) {
 	return h.Make(ctx, s, p, fenced, func() error {
 		if err := h.PrepareRoot(s, p); err != nil {
 			return err

@@ -32,7 +32,7 @@ func (target) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 }
 
 // Prepare implements driver.Target.
-func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	return makePlace(ctx, h, r.Spec, &r.Place, true)
 }
 

@@ -76,7 +76,7 @@ func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Reco
 }
 
 // Prepare implements driver.Target. It removes what an earlier tree of the workload has left, which would be in the way.
-func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (keeper.Keeper, error) {
 	if r.Spec.Traits().Apart {
 		return d.Target.Prepare(ctx, h, r)
 	}

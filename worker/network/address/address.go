@@ -60,6 +60,8 @@ type Host struct {
 	Go func(work func(context.Context))
 	// Reachable is called by Publish once the fence has opened, and before its slower steps. It may be nil.
 	Reachable func()
+	// New replaces Of in tests of moves. It may be nil.
+	New func(workload.Spec) Address
 }
 
 func (h Host) reachable() {
@@ -70,6 +72,9 @@ func (h Host) reachable() {
 
 // Of returns the address of a valid spec. It changes nothing.
 func (h Host) Of(s workload.Spec) Address {
+	if h.New != nil {
+		return h.New(s)
+	}
 	prefix, err := netip.ParsePrefix(s.Address)
 	if err != nil {
 		return none{}

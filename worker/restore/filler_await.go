@@ -1,4 +1,4 @@
-package snapshot
+package restore
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"drover/internal/wait"
 	"drover/worker/keeper"
 	"drover/worker/resources"
-	"drover/worker/tree"
 )
 
 // Filler is the process that puts a lazily restored tree's memory in place. An earlier worker may have started it.
@@ -33,15 +32,14 @@ func (s Filler) Possible(ctx context.Context) error {
 	return err
 }
 
-// Start starts it for the workload's images, as tree.Reservation.Fill does.
+// Start starts it for the workload's images, as *service.Reservation.Fill does.
 func (s Filler) Start(ctx context.Context, cgroup string, memory filler.Files, eager bool) (letGo func(), err error) {
-	return keeper.StartFiller(ctx, s.h.KeeperDir(s.name), s.h.Images(s.name), cgroup, memory, eager, s.h.Binary)
+	return s.h.Keeper(s.name).StartFiller(ctx, s.h.Images(s.name), cgroup, memory, eager)
 }
 
-// Filling returns its progress, as tree.Reservation.Filling does.
-func (s Filler) Filling() (tree.Filling, error) {
-	f, err := keeper.ReadFilling(s.h.KeeperDir(s.name))
-	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats, Runnable: f.Runnable, CPU: f.CPU}, err
+// Filling returns its progress, as *service.Reservation.Filling does.
+func (s Filler) Filling() (keeper.Filling, error) {
+	return s.h.Keeper(s.name).Filling()
 }
 
 // Intervals for polling the filler while the tree is held and while it runs.
@@ -50,10 +48,10 @@ const (
 	PollRunning = 50 * time.Millisecond
 )
 
-// vouched waits until the filler confirms that it has every page, so that the tree may run.
-func (s Filler) vouched(ctx context.Context) error {
-	return s.Await(ctx, pollHeld, func(f tree.Filling, still time.Duration) (enough bool, err error) {
-		if still >= tree.StillFor {
+// Vouched waits until the filler confirms that it has every page, so that the tree may run.
+func (s Filler) Vouched(ctx context.Context) error {
+	return s.Await(ctx, pollHeld, func(f keeper.Filling, still time.Duration) (enough bool, err error) {
+		if still >= StillFor {
 			err = errs.New(errs.Failed, "%s", StandsStill(f, still))
 		}
 		return f.All > 0, err
@@ -67,7 +65,8 @@ const hearsWithin = 10 * time.Second
 // until then refuses harmlessly with errs.Conflict, so this retries.
 func CommitVouched(ctx context.Context, hold engine.Hold) error {
 	for begun := time.Now(); ; {
-		_, err := Commit(ctx, hold)
+		_, err := hold.Commit(ctx)
+		err = errs.Wrap(err, "apply the final state")
 		if err == nil || errs.KindOf(err) != errs.Conflict || time.Since(begun) > hearsWithin {
 			return err
 		}
@@ -79,8 +78,8 @@ func CommitVouched(ctx context.Context, hold engine.Hold) error {
 
 // Await polls the filler until it finishes or fails, or check returns true or an error. check gets the time since
 // the last progress.
-func (s Filler) Await(ctx context.Context, every time.Duration, check func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
-	var still tree.Stillness
+func (s Filler) Await(ctx context.Context, every time.Duration, check func(f keeper.Filling, still time.Duration) (enough bool, err error)) error {
+	var still Stillness
 	for {
 		f, err := s.Filling()
 		if kind := errs.KindOf(err); err != nil && (kind == errs.Failed || kind == errs.NotFound) {
@@ -102,10 +101,10 @@ func (s Filler) Await(ctx context.Context, every time.Duration, check func(f tre
 
 // Filled waits until the filler has finished or failed.
 func (s Filler) Filled(ctx context.Context) error {
-	return s.Await(ctx, PollRunning, func(tree.Filling, time.Duration) (bool, error) { return false, nil })
+	return s.Await(ctx, PollRunning, func(keeper.Filling, time.Duration) (bool, error) { return false, nil })
 }
 
 // StandsStill describes a filler that makes no progress.
-func StandsStill(f tree.Filling, lasts time.Duration) string {
+func StandsStill(f keeper.Filling, lasts time.Duration) string {
 	return fmt.Sprintf("its filler stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 }

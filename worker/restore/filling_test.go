@@ -1,4 +1,4 @@
-package tree
+package restore
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/worker/keeper"
 )
 
 func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
@@ -17,7 +18,7 @@ func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
 		errs.New(errs.Failed, "the filler failed: %w", engine.ErrAbandoned): false,
 		errs.New(errs.Failed, "the filler failed: the index is torn"):       true,
 	} {
-		got := WithFillerError(broken, func() (Filling, error) { return Filling{}, filler })
+		got := WithFillerError(broken, func() (keeper.Filling, error) { return keeper.Filling{}, filler })
 		if !errors.Is(got, broken) || strings.Contains(got.Error(), "filler") != quoted {
 			t.Errorf("with %v: %v", filler, got)
 		}
@@ -26,7 +27,7 @@ func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
 
 func TestAFailedRestoreHasTheCodeOfItsFiller(t *testing.T) {
 	damaged := errs.New(errs.Failed, "a block is torn").WithCode(errs.PointDamaged)
-	if got := WithFillerError(errors.New("broken pipe"), func() (Filling, error) { return Filling{}, damaged }); !errs.Has(got, errs.PointDamaged) {
+	if got := WithFillerError(errors.New("broken pipe"), func() (keeper.Filling, error) { return keeper.Filling{}, damaged }); !errs.Has(got, errs.PointDamaged) {
 		t.Errorf("%v has the codes %v", got, errs.CodesOf(got))
 	}
 }

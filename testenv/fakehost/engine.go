@@ -1,4 +1,4 @@
-package sessiontest
+package fakehost
 
 import (
 	"context"
@@ -19,34 +19,31 @@ import (
 	"drover/internal/model/migration"
 )
 
-// model is the engine of one workload's keeper on one host.
-type model struct{ place *place }
-
-func (m model) Probe(context.Context) (engine.Features, error) {
-	return engine.Features{Engine: "model", Version: "1", Kernel: "none"}, nil
+func (k fakeKeeper) Probe(context.Context) (engine.Features, error) {
+	return engine.Features{Engine: "model", Version: "1", Kernel: "none", LazyPages: k.step("fills") == nil}, nil
 }
 
-func (m model) Kill(_ context.Context, t engine.Tree) error {
-	if err := m.place.step("kill"); err != nil {
+func (k fakeKeeper) Kill(_ context.Context, t engine.Tree) error {
+	if err := k.step("kill"); err != nil {
 		return err
 	}
-	if c := m.place.copy(); c != nil {
-		c.Kill(9)
+	if c := k.copy(); c != nil {
+		c.Kill(unix.SIGKILL)
 	}
 	return nil
 }
 
-func (m model) Continue(context.Context, engine.Tree, []int) error {
-	m.place.copy().set(Running)
+func (k fakeKeeper) Continue(context.Context, engine.Tree, []int) error {
+	k.copy().release(Running)
 	return nil
 }
 
-func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	c := m.place.copy()
+func (k fakeKeeper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
+	c := k.copy()
 	if c == nil || c.State() == Dead {
 		return nil, engine.ErrGone
 	}
-	if err := m.place.step("dump"); err != nil {
+	if err := k.step("dump"); err != nil {
 		return nil, err
 	}
 	if req.BeforeFreeze != nil {
@@ -54,28 +51,28 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 			return nil, err
 		}
 	}
-	c.set(Frozen)
+	c.seize()
 	begun := time.Now()
 	var stats engine.Stats
 	err := func() error {
-		if err := m.atFreeze(ctx, c, req.AtFreeze); err != nil {
+		if err := k.atFreeze(ctx, c, req.AtFreeze); err != nil {
 			return err
 		}
 		send := func() error {
 			hangUp := func(error) { _ = unix.Shutdown(int(req.Pages.Fd()), unix.SHUT_RDWR) }
-			return m.during("dump-pages", c, hangUp, func() error { return m.sendPages(req.Pages, c.Memory()) })
+			return k.during("dump-pages", c, hangUp, func() error { return k.sendPages(req.Pages, c.Memory()) })
 		}
 		if req.Lazy {
 			send = func() error {
 				err := describeShared(inDir(req.Images), c.Memory())
-				return errors.Join(err, leaveOut(inDir(req.Images), c.Memory(), req.LazyShared && m.place.step("leave-shared") == nil))
+				return errors.Join(err, leaveOut(inDir(req.Images), c.Memory(), req.LazyShared && k.step("leave-shared") == nil))
 			}
 		}
 		if err := send(); err != nil {
 			return err
 		}
 		stats.Frozen = time.Since(begun) // what follows plays the hooks that run after the engine
-		if err := m.place.step("dump-end"); err != nil {
+		if err := k.step("dump-end"); err != nil {
 			return err
 		}
 		if err := ctx.Err(); err != nil {
@@ -84,29 +81,35 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 		return os.WriteFile(filepath.Join(inDir(req.Images), "core.img"), []byte(c.Workload), 0o600)
 	}()
 	if err != nil {
-		c.set(Running)
+		c.release(Running)
 		return nil, err
 	}
+	if err := c.group.Freeze(context.WithoutCancel(ctx)); err != nil { // as a keeper does, so that the hold outlasts it
+		return nil, err
+	}
+	k.mu.Lock()
+	k.dumped = true
+	k.mu.Unlock()
 	final := map[migration.FinalState]State{"": Dead, migration.Dead: Dead, migration.Stopped: Stopped, migration.Running: Running}[req.FinalState]
-	return m.place.keep(&hold{place: m.place, copy: c, commit: final, abort: Running, stats: stats}), nil
+	return k.keep(&hold{place: k.place, copy: c, commit: final, abort: Running, stats: stats}), nil
 }
 
 // atFreeze calls back. The step "dump-on" is the engine's own work meanwhile.
-func (m model) atFreeze(ctx context.Context, c *Copy, f func(context.Context) error) error {
+func (k fakeKeeper) atFreeze(ctx context.Context, c *Copy, f func(context.Context) error) error {
 	if f == nil {
 		return nil
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	return m.during("dump-on", c, fail, func() error { return f(ctx) })
+	return k.during("dump-on", c, fail, func() error { return f(ctx) })
 }
 
 // during runs f concurrently with a step. If the step fails, it resumes the tree and then cancels f through end.
-func (m model) during(step string, c *Copy, end func(error), f func() error) error {
+func (k fakeKeeper) during(step string, c *Copy, end func(error), f func() error) error {
 	over := make(chan error, 1)
 	go func() { over <- f() }()
-	if err := m.place.step(step); err != nil {
-		c.set(Running)
+	if err := k.step(step); err != nil {
+		c.release(Running)
 		end(err)
 		<-over //nolint:errcheck // it is of what was given up
 		return err
@@ -115,14 +118,14 @@ func (m model) during(step string, c *Copy, end func(error), f func() error) err
 }
 
 // sendPages plays CRIU's side of the page-server protocol. Each page is a step.
-func (m model) sendPages(w *os.File, memory map[image.Space]map[uint64][]byte) error {
+func (k fakeKeeper) sendPages(w *os.File, memory map[image.Space]map[uint64][]byte) error {
 	out := image.SendPages(w)
 	for _, s := range slices.SortedFunc(maps.Keys(memory), func(a, b image.Space) int { return int(a.ID) - int(b.ID) }) {
 		if err := out.Open(s); err != nil {
 			return err
 		}
 		for _, addr := range slices.Sorted(maps.Keys(memory[s])) {
-			if err := errors.Join(m.place.step("dump-page"), out.Run(addr, 0, memory[s][addr])); err != nil {
+			if err := errors.Join(k.step("dump-page"), out.Run(addr, 0, memory[s][addr])); err != nil {
 				return err
 			}
 		}
@@ -130,8 +133,8 @@ func (m model) sendPages(w *os.File, memory map[image.Space]map[uint64][]byte) e
 	return out.Close()
 }
 
-func (m model) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	if err := m.place.step("ready"); err != nil {
+func (k fakeKeeper) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+	if err := k.step("ready"); err != nil {
 		return nil, err
 	}
 	if req.AtReady != nil {
@@ -140,30 +143,31 @@ func (m model) Restore(ctx context.Context, req engine.RestoreRequest) (engine.H
 			return nil, err
 		}
 	}
-	if err := m.place.step("restore"); err != nil {
+	if err := k.step("restore"); err != nil {
 		return nil, err
 	}
 	dir := inDir(req.Images)
 	name, err := os.ReadFile(filepath.Join(dir, "core.img"))
-	if err != nil || string(name) != m.place.name {
-		return nil, errs.New(errs.Failed, "restore %s: %w", m.place.name, engine.ErrBadImage)
+	if err != nil || string(name) != k.name {
+		return nil, errs.New(errs.Failed, "restore %s: %w", k.name, engine.ErrBadImage)
 	}
 	memory, err := readPages(dir)
 	if err == nil {
-		err = m.place.takeShared(req, memory)
+		err = k.takeShared(req, memory)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c := m.place.host.world.born(m.place.name, m.place.host.name, Frozen)
-	c.memory = memory
-	c.fenced = true
-	m.place.put(c)
-	m.place.mu.Lock()
-	f := m.place.filler
-	m.place.mu.Unlock()
+	c, err := k.start(req.Cgroup, Frozen)
+	if err != nil {
+		return nil, err
+	}
+	c.setMemory(memory)
+	k.mu.Lock()
+	f := k.filler
+	k.mu.Unlock()
 	if req.Lazy {
-		if err := f.serve(m.place, c); err != nil {
+		if err := f.serve(k.place, c); err != nil {
 			return nil, err
 		}
 	}
@@ -171,7 +175,7 @@ func (m model) Restore(ctx context.Context, req engine.RestoreRequest) (engine.H
 	if req.FinalState == migration.Stopped {
 		final = Stopped
 	}
-	return m.place.keep(&hold{place: m.place, copy: c, commit: final, abort: Dead}), nil
+	return k.keep(&hold{place: k.place, copy: c, commit: final, abort: Dead, isRestore: true}), nil
 }
 
 func inDir(dir *os.File) string { return filepath.Join("/proc/self/fd", strconv.Itoa(int(dir.Fd()))) }
@@ -199,6 +203,7 @@ type hold struct {
 	copy          *Copy
 	commit, abort State
 	stats         engine.Stats
+	isRestore     bool
 
 	mu   sync.Mutex
 	how  string // "", "commit", "abort"
@@ -231,9 +236,7 @@ func (h *hold) end(how string, to State) error {
 		return engine.ErrLost
 	}
 	h.how = how
-	if h.copy.State() != Dead {
-		h.copy.set(to)
-	}
+	h.copy.release(to)
 	return nil
 }
 

@@ -1,6 +1,10 @@
-package tree
+package restore
 
-import "time"
+import (
+	"time"
+
+	"drover/worker/keeper"
+)
 
 // StillFor is how long a Filler may make no progress. The kernel delays a process that exceeds its cgroup's
 // memory.high by at most 2 s per page; a disk may take longer.
@@ -31,7 +35,7 @@ func (s *Stillness) Look(beats uint64, now time.Time) time.Duration {
 
 // LookAt is Look for a filler. While it is runnable, only the CPU time that it gets counts. So a filler that starves on
 // an overloaded host has not stalled, but one that is stopped, blocked or spinning has.
-func (s *Stillness) LookAt(f Filling, now time.Time) time.Duration {
+func (s *Stillness) LookAt(f keeper.Filling, now time.Time) time.Duration {
 	if f.Runnable {
 		s.polled = now.Add(-max(0, f.CPU-s.cpu))
 	}

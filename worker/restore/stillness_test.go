@@ -1,8 +1,10 @@
-package tree
+package restore
 
 import (
 	"testing"
 	"time"
+
+	"drover/worker/keeper"
 )
 
 func TestOnlyTimeInWhichItWasLookedCountsAsStillness(t *testing.T) {
@@ -49,7 +51,7 @@ func TestAFillerThatGetsNoCPUHasNotStalled(t *testing.T) {
 	} {
 		var s Stillness
 		var lasts time.Duration
-		f, at := Filling{Beats: 7, Runnable: c.runnable, CPU: time.Minute}, time.Now()
+		f, at := keeper.Filling{Beats: 7, Runnable: c.runnable, CPU: time.Minute}, time.Now()
 		for range 2 * StillFor / every {
 			f.CPU, at = f.CPU+c.gets, at.Add(every)
 			lasts = s.LookAt(f, at)

@@ -1,4 +1,4 @@
-package sessiontest
+package fakehost
 
 import (
 	"encoding/binary"

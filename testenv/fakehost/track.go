@@ -1,4 +1,4 @@
-package sessiontest
+package fakehost
 
 import (
 	"bytes"
@@ -16,16 +16,12 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
-	"drover/worker/tree"
 )
 
 // Tracker creates a model tracker for move.Config. name is "model", or "softdirty", which fails during its first
 // round and falls back to "model", or "wp", which is a track.Exact and falls back only when a test fails its round.
-func Tracker(_ context.Context, name string, l tree.SourceTree) (track.Tracker, error) {
-	mine, ok := l.(sourceTree)
-	if !ok {
-		return nil, errors.New("not a tree of this world")
-	}
+func (h *Host) Tracker(_ context.Context, name string, t engine.Tree) (track.Tracker, error) {
+	mine := h.place(filepath.Base(t.Cgroup))
 	if err := mine.step("track"); err != nil {
 		return nil, err
 	}
@@ -50,7 +46,7 @@ func (exact) Changed(context.Context) (*track.Changes, error) { return nil, nil 
 
 type tracker struct {
 	name string
-	tree sourceTree
+	tree *place
 	sent map[image.Space]map[uint64][]byte
 }
 

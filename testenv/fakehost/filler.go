@@ -1,4 +1,4 @@
-package sessiontest
+package fakehost
 
 import (
 	"context"
@@ -8,12 +8,15 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"drover/engine"
 	"drover/engine/filler"
 	"drover/engine/image"
+	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
-	"drover/worker/tree"
+	"drover/worker/keeper"
 )
 
 // leaveOut writes the pagemaps of a lazy dump, without content. Shared memory keeps its content unless sharedToo is
@@ -43,15 +46,15 @@ func leaveOut(dir string, memory map[image.Space]map[uint64][]byte, sharedToo bo
 	return nil
 }
 
-// Memory implements tree.SourceProcess.
-func (l sourceTree) Memory() (tree.Memory, error) {
-	if err := l.step("memory"); err != nil {
+// OpenMemory has the step "memory".
+func (k fakeKeeper) OpenMemory(engine.Tree) (track.Memory, error) {
+	if err := k.step("memory"); err != nil {
 		return nil, err
 	}
-	if s := l.copy().State(); s != Frozen {
+	if s := k.copy().State(); s != Frozen {
 		return nil, fmt.Errorf("the tree whose memory is read is %s", s)
 	}
-	return still{l.copy().Memory()}, nil
+	return still{k.copy().Memory()}, nil
 }
 
 type still struct {
@@ -71,12 +74,9 @@ func (s still) Read(sp image.Space, addr uint64, buf []byte) error {
 	return nil
 }
 
-// Fills implements tree.Filler.
-func (s reservation) Fills(context.Context) error { return s.step("fills") }
-
-// Fill implements tree.Filler. The model's restore does the filling.
-func (s reservation) Fill(_ context.Context, memory filler.Files, _ bool) (func(), error) {
-	if err := s.step("fill"); err != nil {
+// StartFiller has the step "fill". The fake's restore does the filling.
+func (k fakeKeeper) StartFiller(_ context.Context, _, _ string, memory filler.Files, _ bool) (func(), error) {
+	if err := k.step("fill"); err != nil {
 		return nil, err
 	}
 	f := &modelFiller{memory: memory}
@@ -90,9 +90,9 @@ func (s reservation) Fill(_ context.Context, memory filler.Files, _ bool) (func(
 		}
 		*file = kept
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.filler = f
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.filler = f
 	return f.letGo, nil
 }
 
@@ -102,7 +102,7 @@ type modelFiller struct {
 
 	mu    sync.Mutex
 	begun bool
-	state tree.Filling
+	state keeper.Filling
 	err   error
 }
 
@@ -121,17 +121,16 @@ func (f *modelFiller) end() {
 	}
 }
 
-// Filling implements tree.Filler.
-func (s reservation) Filling() (tree.Filling, error) {
-	s.mu.Lock()
-	f := s.filler
-	s.mu.Unlock()
+func (k fakeKeeper) Filling() (keeper.Filling, error) {
+	k.mu.Lock()
+	f := k.filler
+	k.mu.Unlock()
 	if f == nil {
-		return tree.Filling{}, errs.New(errs.NotFound, "nobody fills")
+		return keeper.Filling{}, errs.New(errs.NotFound, "nobody fills")
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state.Beats > 0 && s.host.world.fault(s.host.name+":beat") == nil {
+	if f.state.Beats > 0 && k.host.world.fault(k.host.name+":beat") == nil {
 		f.state.Beats++
 	}
 	return f.state, f.err
@@ -163,21 +162,21 @@ func (f *modelFiller) serve(p *place, c *Copy) error {
 			bytes += uint64(len(data))
 		}
 	}
-	f.say(tree.Filling{All: bytes, Beats: 1}, nil)
+	f.say(keeper.Filling{All: bytes, Beats: 1}, nil)
 	go func() {
 		defer f.end()
 		defer m.Close()
 		if err := p.step("filled"); err != nil {
-			c.Kill(9)
-			f.say(tree.Filling{All: bytes}, err)
+			f.say(keeper.Filling{All: bytes}, err)
+			c.Kill(unix.SIGKILL)
 			return
 		}
-		f.say(tree.Filling{Done: bytes, All: bytes, Over: true}, nil)
+		f.say(keeper.Filling{Done: bytes, All: bytes, Over: true}, nil)
 	}()
 	return nil
 }
 
-func (f *modelFiller) say(state tree.Filling, err error) {
+func (f *modelFiller) say(state keeper.Filling, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state, f.err = state, err
