@@ -55,20 +55,14 @@ func TestASourceThatNoLeaderReachesAsksForTheVerdict(t *testing.T) {
 	for verdict, step := range map[migration.Verdict]string{migration.Abort: "beta:restore", migration.Commit: "beta:hold-commit"} {
 		t.Run(string(verdict), func(t *testing.T) {
 			t.Parallel()
-			c, alpha, _ := twoHosts(t, 1)
+			c, _, _ := twoHosts(t, 1)
 			if verdict == migration.Abort {
 				c.World.Fail(step, errors.New("broken"))
 			}
 			c.World.Before(step, sync.OnceFunc(func() { c.HideFromCoordinators("alpha") }))
 			c.Migrate(name, "beta")
-			source := alpha.API()
-			testwait.Until(t, "the source knows the verdict", func() bool {
-				found, err := source.Survey(t.Context()) // a call about the move itself would pass for the leader's
-				return err == nil && len(found.Parts) == 1 && found.Parts[0].Verdict == verdict
-			})
-			if verdict == migration.Abort {
-				c.AwaitOnlyOn(name, "alpha")
-			}
+			acts := map[migration.Verdict]string{migration.Abort: "alpha:hold-abort", migration.Commit: "alpha:committed"}[verdict]
+			testwait.Until(t, "the source acts on the verdict", func() bool { return slices.Contains(c.World.Steps(), acts) })
 		})
 	}
 }

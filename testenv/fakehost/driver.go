@@ -116,6 +116,9 @@ type source struct {
 // Refresh has the step "lend".
 func (d source) Refresh(context.Context, *records.Record) error { return d.step("lend") }
 
+// Committed has the step "committed".
+func (d source) Committed(records.Record) error { return d.step("committed") }
+
 type target struct {
 	driver.PlainTarget
 	*place

@@ -2,13 +2,13 @@ package move
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/files/mirror"
+	"drover/worker/capture"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
 	"drover/worker/service"
@@ -19,6 +19,10 @@ import (
 type coldSource struct {
 	src  *source
 	gate *connectionGate // nil unless packets wait at an address that it lends to live members
+
+	ready    bool           // the session has said that the program can be stopped
+	reporter *roundReporter // of the round that is under way
+	begun    time.Time      // when that began
 }
 
 func (c *coldSource) acquire(ctx context.Context) (*service.Source, error) {
@@ -26,7 +30,7 @@ func (c *coldSource) acquire(ctx context.Context) (*service.Source, error) {
 	return s.host.cfg.Services.AcquireCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 }
 
-func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, "", nil) }
+func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, nil, nil) }
 
 func (c *coldSource) freeze(ctx context.Context) error {
 	stop := func() error {
@@ -77,38 +81,53 @@ func (c *coldSource) do(ctx context.Context, op rules.Op) error {
 // copyFiles makes rounds until CutOver permits the stop.
 func (c *coldSource) copyFiles(ctx context.Context) error {
 	c.src.files.ask(ctx)
-	for ready := false; ; {
-		if err := c.round(ctx); err != nil {
-			return err
+	return c.src.capture.Rounds(ctx, c)
+}
+
+// BeforeRound implements capture.Schedule. It sets the round's priority, and starts to report it.
+func (c *coldSource) BeforeRound(context.Context) (capture.RoundOptions, error) {
+	c.begun = time.Now()
+	n, priority := c.src.progress().Round+1, c.src.priority.ordinary()
+	if n > coldRounds {
+		priority = pace.Closing
+	}
+	if err := c.src.priority.set(priority); err != nil {
+		return capture.RoundOptions{}, err
+	}
+	c.reporter = startReporter(c.src.session, c.src.out, n, 0)
+	return c.src.files.roundOptions(c.reporter), nil
+}
+
+// AfterRound implements capture.Schedule. It asks for the stop when little is left. The rounds end when that is granted.
+func (c *coldSource) AfterRound(ctx context.Context, found capture.Round) (again bool, _ error) {
+	if err := c.endRound(ctx, found); err != nil {
+		return false, err
+	}
+	p := c.src.progress()
+	switch {
+	case c.ready:
+	case !coldIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
+		return true, nil
+	case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
+		return false, errs.New(errs.Refused, "a cold move of %s would take it down for %s, more than the %s allowed",
+			c.src.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), c.src.limits.Downtime).WithNext("raise --downtime, or give --strict=false")
+	case c.src.files.handOverIsDue():
+		return true, c.src.files.handOver(ctx, func() {})
+	default:
+		if err := c.src.files.sendRecords(ctx); err != nil {
+			return false, err
 		}
-		p := c.src.progress()
-		switch {
-		case ready:
-		case !coldIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
-			continue
-		case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
-			return errs.New(errs.Refused, "a cold move of %s would take it down for %s, more than the %s allowed",
-				c.src.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), c.src.limits.Downtime).WithNext("raise --downtime, or give --strict=false")
-		case c.src.files.handOverIsDue():
-			if err := c.src.files.handOver(ctx, func() {}); err != nil {
-				return err
-			}
-			continue
-		default:
-			if err := c.src.files.sendRecords(ctx); err != nil {
-				return err
-			}
-			ready = true
-			c.src.set.member.Reach(allCopied)
-			c.src.publish("", func(st *workerapi.SessionState) { st.Step = workerapi.StepReady })
-		}
-		select {
-		case <-c.src.mayFreeze:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Second):
-		}
+		c.ready = true
+		c.src.set.member.Reach(allCopied)
+		c.src.publish("", func(st *workerapi.SessionState) { st.Step = workerapi.StepReady })
+	}
+	select {
+	case <-c.src.mayFreeze:
+		return false, nil
+	case <-ctx.Done():
+		return false, ctx.Err()
+	case <-time.After(time.Second):
+		return true, nil
 	}
 }
 
@@ -123,34 +142,27 @@ func (c *coldSource) ending(downtime time.Duration) string {
 	return workerapi.EndsOver
 }
 
-// round sends what has changed in the files, while the program runs, and predicts the downtime.
-func (c *coldSource) round(ctx context.Context) error {
-	n, begun, priority := c.src.progress().Round+1, time.Now(), c.src.priority.ordinary()
-	if n > coldRounds {
-		priority = pace.Closing
+// endRound waits until the target has a round, and publishes it with the downtime that it predicts.
+func (c *coldSource) endRound(ctx context.Context, found capture.Round) error {
+	sent, err := c.reporter.drain(ctx)
+	if err != nil {
+		return c.reporter.describe(err)
 	}
-	if err := c.src.priority.set(priority); err != nil {
-		return err
-	}
-	reporter := &roundReporter{s: c.src.session, out: c.src.out, round: n}
-	reporter.enter(readingFiles)
-	reported := reporter.start()
-	var cost transfer.RoundReport
-	files, err := c.src.files.send(ctx, mirror.PassOptions{})
-	if err == nil {
-		reporter.enter(draining)
-		cost, err = c.src.out.EndRound(ctx)
-	}
-	if reported(); err != nil {
-		return errs.Wrap(err, "round %d of %s", n, c.src.req.Spec.Name)
-	}
-	round, now := workerapi.Round{N: n, WireBytes: cost.WireBytes, Took: time.Since(begun)}, c.src.out.Progress()
-	expected := predictCold(max(0, round.Took-files.Paced-files.Listening), c.src.req.Past)
+	c.reporter.stop()
+	round := workerapi.Round{N: c.reporter.round, WireBytes: sent.WireBytes, Took: time.Since(c.begun)}
+	waited := c.src.files.sink.filesCost(found)
+	expected := predictCold(max(0, round.Took-waited.Paced-waited.Listening), c.src.req.Past)
 	c.src.floor.Store(int64(expected.Own + expected.Link))
+	now := c.src.out.Progress()
 	c.src.publishProgress(func(p *workerapi.Progress) {
-		p.Rounds = append(append([]workerapi.Round(nil), p.Rounds[max(0, len(p.Rounds)+1-keptRounds):]...), round)
-		p.Round, p.WireBytes, p.Rate, p.TimeLeft = n, now.WireBytes, now.Rate, 0
-		p.Expected, p.BlackoutGuess = expected, expected.Own+expected.Link
+		kept := p.Rounds[max(0, len(p.Rounds)+1-keptRounds):]
+		p.Rounds = append(slices.Clone(kept), round)
+		p.Round = round.N
+		p.WireBytes = now.WireBytes
+		p.Rate = now.Rate
+		p.TimeLeft = 0
+		p.Expected = expected
+		p.BlackoutGuess = expected.Own + expected.Link
 	})
 	return nil
 }
@@ -158,10 +170,8 @@ func (c *coldSource) round(ctx context.Context) error {
 // dryRun makes real rounds and publishes a forecast from them.
 func (c *coldSource) dryRun(ctx context.Context) error {
 	begun := time.Now()
-	for range dryRounds {
-		if err := c.round(ctx); err != nil {
-			return err
-		}
+	if err := c.src.capture.Rounds(ctx, &drySchedule{begin: c.BeforeRound, end: c.endRound}); err != nil {
+		return err
 	}
 	p := c.src.progress()
 	f := workerapi.Forecast{
@@ -191,7 +201,7 @@ func (c *coldSource) sendLastFiles(ctx context.Context) error {
 	if err := c.src.set.waitStopped(ctx); err != nil {
 		return err
 	}
-	return c.src.files.sendLast(ctx, mirror.Still, time.Now())
+	return c.src.files.sendLast(ctx, time.Now())
 }
 
 func (*coldSource) keep(context.Context) error {

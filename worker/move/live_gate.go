@@ -12,7 +12,7 @@ import (
 	"drover/worker/service"
 )
 
-// gateTries is how many freezes may be retried for connections in flight. It is below freezeTries, so the tree moves
+// gateTries is how many freezes may be retried for connections in flight. It is below the attempts of a capture, so the tree moves
 // eventually.
 const gateTries = 5
 

@@ -9,24 +9,31 @@ import (
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 	"drover/worker/barrier"
+	"drover/worker/capture"
 	"drover/worker/host/pace"
 	"drover/worker/service"
 )
 
-// precopy copies a running tree in rounds, each of which sends what the tree has changed since the last. Package cutover
-// decides from their history when so little is left that the tree can be frozen.
+// precopy is the capture.Schedule of a live move. It paces and reports the rounds. The functions in decide*.go tell from
+// their history when so little is left that the tree can be frozen.
 type precopy struct {
 	s        *session
 	limits   Limits
 	tree     *service.Source
 	out      *outgoing
 	priority *sourcePriority
-	memory   *memorySender
+	capture  *capture.Capture
 	files    *fileSender
 	throttle throttler
 
 	forecaster forecaster
 	grant      grant
+	member     *barrier.Member // nil if the tree moves alone
+
+	state      RoundsState
+	ready      bool // the session has said that the tree can be frozen
+	recordsDue bool // the target lacks a container's records, with which its restore begins
+	current    *liveRound
 
 	rounds       []RoundCost       // the latest finished rounds
 	caughtUp     []workerapi.Round // the rounds of catchUp, which are published after the freeze
@@ -47,68 +54,84 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 	}
 	defer c.awaitGrant(ctx, mayFreeze)()
 	c.files.ask(ctx)
-	ready, recordsDue := false, c.s.req.Spec.IsContainer()
-	for state := (RoundsState{}); ; {
-		priority := c.priority.ordinary()
-		if !ready && state.Closes(c.limits, c.rounds) || c.grant.isGiven() {
-			priority = pace.Closing
+	c.member = member
+	c.recordsDue = c.s.req.Spec.IsContainer()
+	return c.capture.Rounds(ctx, c)
+}
+
+// BeforeRound sets the round's priority. It first tells the target of the tree's connections, if that is due.
+func (c *precopy) BeforeRound(ctx context.Context) (none capture.RoundOptions, _ error) {
+	priority := c.priority.ordinary()
+	if !c.ready && c.state.Closes(c.limits, c.rounds) || c.grant.isGiven() {
+		priority = pace.Closing
+	}
+	if !c.recordsDue && (priority != pace.Closing || c.forecaster.due.IsZero()) {
+		if err := c.forecaster.send(ctx); err != nil {
+			return none, err
 		}
-		if !recordsDue && (priority != pace.Closing || c.forecaster.due.IsZero()) { // a container's restore begins with its records
-			if err := c.forecaster.send(ctx); err != nil {
-				return err
-			}
-		}
-		if err := c.priority.set(priority); err != nil {
-			return err
-		}
-		if err := c.round(ctx); err != nil {
-			return err
-		}
-		expected := c.predict()
-		c.s.floor.Store(int64(expected.Floor))
-		next, do := state.Next(c.limits.InSet(c.s.floorOfOthers()), c.rounds, expected)
-		if do == giveUp {
-			return c.tooLong(next, expected)
-		}
-		if do == freeze && !ready && c.files.handOverIsDue() { // one more round catches up
-			if err := c.files.handOver(ctx, func() { _ = c.throttle.set(0) }); err != nil { // a throttle that stays only slows the job
-				return err
-			}
-			continue
-		}
-		if do == freeze && member.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
-			if err := c.files.sendRecords(ctx); err != nil {
-				return err
-			}
-			recordsDue = false
-			continue
-		}
-		if err := c.throttle.set(next.Throttle); err != nil {
-			return err
-		}
-		c.publishWait(do, next)
-		if state = next; do == freeze && !ready && !recordsDue {
-			ready = true
-			note := c.overBudget(state, expected)
-			c.s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
-		}
-		if do == freeze && c.restForSet(ctx, member) {
-			continue
-		}
-		granted, wait := mayFreeze, state.Rest(c.limits, c.rounds[len(c.rounds)-1])
-		if !ready || c.limits.Strict && do != freeze { // not ready yet, or no longer quiet
-			granted = nil
-		}
-		if ready || do == freeze {
-			wait = max(wait, minRest)
-		}
-		select {
-		case <-granted:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
-		}
+	}
+	if err := c.priority.set(priority); err != nil {
+		return none, err
+	}
+	return c.beginRound(ctx)
+}
+
+// AfterRound acts on what the history says: it gives up, throttles, or asks for the freeze. The rounds end when that is granted.
+func (c *precopy) AfterRound(ctx context.Context, found capture.Round) (again bool, _ error) {
+	if err := c.endRound(ctx, found); err != nil {
+		return false, err
+	}
+	expected := c.predict()
+	c.s.floor.Store(int64(expected.Floor))
+	next, do := c.state.Next(c.limits.InSet(c.s.floorOfOthers()), c.rounds, expected)
+
+	// What is sent last before the freeze takes time, so one more round follows it.
+	switch {
+	case do == giveUp:
+		return false, c.tooLong(next, expected)
+	case do == freeze && !c.ready && c.files.handOverIsDue():
+		return true, c.files.handOver(ctx, func() { _ = c.throttle.set(0) }) // a throttle that stays only slows the job
+	case do == freeze && c.member.Reach(allCopied) && c.recordsDue:
+		c.recordsDue = false
+		return true, c.files.sendRecords(ctx)
+	}
+
+	if err := c.throttle.set(next.Throttle); err != nil {
+		return false, err
+	}
+	c.publishWait(do, next)
+	c.state = next
+	if do == freeze && !c.ready && !c.recordsDue {
+		c.ready = true
+		note := c.overBudget(next, expected)
+		c.s.publish(note, func(st *workerapi.SessionState) {
+			st.Step = workerapi.StepReady
+			st.Progress.Note = note
+		})
+	}
+	if do == freeze && c.restForSet(ctx, c.member) {
+		return true, nil
+	}
+	return c.rest(ctx, do)
+}
+
+// rest waits until the next round is due. It reports false if the freeze is granted first.
+func (c *precopy) rest(ctx context.Context, do Choice) (again bool, _ error) {
+	pause := c.state.Rest(c.limits, c.rounds[len(c.rounds)-1])
+	if c.ready || do == freeze {
+		pause = max(pause, minRest)
+	}
+	granted := c.grant.given
+	if !c.ready || c.limits.Strict && do != freeze { // not ready yet, or no longer quiet
+		granted = nil
+	}
+	select {
+	case <-granted:
+		return false, nil
+	case <-ctx.Done():
+		return false, ctx.Err()
+	case <-time.After(pause):
+		return true, nil
 	}
 }
 
@@ -126,11 +149,8 @@ func (c *precopy) restForSet(ctx context.Context, member *barrier.Member) bool {
 
 // predict estimates the pause that a freeze would cause now.
 func (c *precopy) predict() Prediction {
-	return predict(c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+	return predict(c.rounds, c.s.progress().PagesTotal, c.costs())
 }
-
-// dryRounds is how many rounds a dry run makes: the second is the first to show what the tree writes.
-const dryRounds = 2
 
 // dryRun makes real rounds and publishes a forecast from them. The tree is never frozen, and the session then waits to
 // be aborted.
@@ -139,12 +159,10 @@ func (c *precopy) dryRun(ctx context.Context) error {
 		return err
 	}
 	defer c.awaitGrant(ctx, nil)()
-	for range dryRounds {
-		if err := c.round(ctx); err != nil {
-			return err
-		}
+	if err := c.capture.Rounds(ctx, &drySchedule{begin: c.beginRound, end: c.endRound}); err != nil {
+		return err
 	}
-	f := forecast(c.limits, c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+	f := forecast(c.limits, c.rounds, c.s.progress().PagesTotal, c.costs())
 	c.s.publish("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
 	return nil
 }

@@ -3,98 +3,147 @@ package move
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"drover/engine/image"
 	"drover/engine/tasks"
 	"drover/engine/track"
-	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/files/mirror"
+	"drover/worker/capture"
 	"drover/worker/host/pace"
 )
 
 // paceEvery is how many bytes a round reads between two checks of its CPU time. A check costs more than a page does.
 const paceEvery = 256 << 10
 
-// round sends the memory and files that changed since the previous round, while the tree runs.
-func (c *precopy) round(ctx context.Context) error {
-	load, shape := c.load(), c.shape()
-	n, begun := c.s.progress().Round+1, time.Now()
-	since, throttle := begun.Sub(c.lastBegan), c.lastThrottle
-	c.lastBegan, c.lastThrottle = begun, c.s.progress().Throttle
-	reporter := &roundReporter{s: c.s, out: c.out, round: n, pages: uint64(max(c.s.req.Inventory.RSS, 0)) / image.PageSize}
-	reported := reporter.start()
-	paced := time.Duration(0)
-	keepToShare := func(yield func() time.Duration) error {
-		if c.grant.isGiven() {
-			return cmp.Or(ctx.Err(), c.priority.set(pace.Closing))
+// liveRound is a round of a live move that is under way.
+type liveRound struct {
+	cost     RoundCost // what is known of it so far
+	begun    time.Time
+	reporter *roundReporter
+	unpaced  int // bytes since the last check of the CPU time
+}
+
+// beginRound starts to measure and to report a round, and returns its options.
+func (c *precopy) beginRound(ctx context.Context) (capture.RoundOptions, error) {
+	r := &liveRound{unpaced: paceEvery}
+	r.cost.Load = c.load()
+	r.cost.Shape = c.shape()
+	r.cost.N = c.s.progress().Round + 1
+	r.begun = time.Now()
+	r.cost.Since = r.begun.Sub(c.lastBegan)
+	r.cost.Throttle = c.lastThrottle
+	c.lastBegan = r.begun
+	c.lastThrottle = c.s.progress().Throttle
+	r.reporter = startReporter(c.s, c.out, r.cost.N, uint64(max(c.s.req.Inventory.RSS, 0))/image.PageSize)
+	c.current = r
+
+	options := c.files.roundOptions(r.reporter)
+	options.Pace = func(bytes int) error {
+		r.unpaced += bytes
+		if r.unpaced < paceEvery {
+			return nil
 		}
-		waited, _ := c.s.host.cfg.CPU.Wait(c.grant.pending)
-		paced += waited + yield()
-		return ctx.Err()
+		r.unpaced = 0
+		return c.keepToShare(ctx, c.priority.pacer.wait)
 	}
-	offering, unpaced := time.Duration(0), paceEvery
-	stats, err := c.memory.tracker.Round(ctx, func(sp image.Space, addr uint64, data []byte) error {
-		defer func(since time.Time) { offering += time.Since(since) }(time.Now())
-		if unpaced += len(data); unpaced >= paceEvery {
-			unpaced = 0
-			if err := keepToShare(c.priority.pacer.wait); err != nil {
-				return err
-			}
-		}
-		return c.out.offer(sp, addr, data)
-	})
-	scanning := time.Since(begun) - offering
-	var cost transfer.RoundReport
-	var files FilesCost
-	if err == nil {
-		reporter.enter(readingFiles)
-		files, err = c.files.send(ctx, mirror.PassOptions{})
+	return options, nil
+}
+
+// keepToShare waits while copying has had its share of the CPUs. Once the freeze is granted, it does not wait any more.
+func (c *precopy) keepToShare(ctx context.Context, yield func() time.Duration) error {
+	if c.grant.isGiven() {
+		return cmp.Or(ctx.Err(), c.priority.set(pace.Closing))
 	}
-	if err == nil {
-		err = c.out.drop(stats.Gone)
+	waited, _ := c.s.host.cfg.CPU.Wait(c.grant.pending)
+	c.current.cost.Paced += waited + yield()
+	return ctx.Err()
+}
+
+// endRound waits until the target has a round, adds it to the history, and publishes it.
+func (c *precopy) endRound(ctx context.Context, found capture.Round) error {
+	r := c.current
+	sent, err := r.reporter.drain(ctx)
+	if err == nil { // this also paces a round that has found nothing
+		err = c.keepToShare(ctx, func() time.Duration { return c.priority.pacer.rest(c.grant.pending) })
 	}
-	if err == nil {
-		reporter.enter(draining)
-		cost, err = c.out.EndRound(ctx)
-	}
-	if err == nil {
-		err = keepToShare(func() time.Duration { return c.priority.pacer.rest(c.grant.pending) }) // also paces a round that found nothing
-	}
-	reported()
+	r.reporter.stop()
 	if err != nil {
-		return errs.Wrap(err, "round %d of %s", n, c.s.req.Spec.Name)
+		return r.reporter.describe(err)
 	}
-	if was := c.s.progress().Tracker; stats.Fallback != "" && (was != c.memory.tracker.Name() || n == 1) {
-		c.s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = c.memory.tracker.Name() })
+	c.publishFallback(found.Memory.Fallback)
+
+	cost := r.cost
+	cost.Round = workerapi.Round{
+		N: cost.N, Track: found.Memory.RoundReport, PagesSent: sent.PagesSent, PagesFound: sent.PagesFound, WireBytes: sent.WireBytes,
+		Took: time.Since(r.begun),
 	}
-	c.rounds = append(c.rounds, RoundCost{Since: since, Throttle: throttle, Limit: c.s.progress().Limit, Paced: paced, Closing: c.priority.current == pace.Closing, Files: files, Round: workerapi.Round{
-		N: n, Track: stats.RoundReport, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
-	}})
-	last := &c.rounds[len(c.rounds)-1]
-	last.Load, last.Trip, last.Scanning, last.Shape = load, cost.Trip, scanning, shape
+	cost.Limit = c.s.progress().Limit
+	cost.Closing = c.priority.current == pace.Closing
+	cost.Files = c.files.sink.filesCost(found)
+	cost.Trip = sent.Trip
+	cost.Scanning = found.Scanning
+	c.rounds = append(c.rounds, cost)
 	if len(c.rounds) > keptRounds { // a waiting source makes any number of rounds
-		c.rounds = append([]RoundCost(nil), c.rounds[1:]...)
+		c.rounds = slices.Clone(c.rounds[1:])
 	}
-	now := c.out.Progress()
-	c.s.publishProgress(func(p *workerapi.Progress) {
-		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.PagesLeft, p.TimeLeft = n, now.PagesSent, now.PagesFound, now.WireBytes, 0, 0
-		p.PagesTotal = max(stats.Scanned, stats.Emitted)
-		p.Rounds = p.Rounds[:0:0]
-		for _, l := range c.rounds {
-			p.Rounds = append(p.Rounds, l.Round)
-		}
-		costs := c.memory.costs()
-		expected := predict(c.rounds, p.PagesTotal, costs)
-		p.Expected = workerapi.Expected{Way: costs.Way, Own: expected.Own, Link: expected.Link}
-		p.BlackoutGuess, p.DirtyRate, p.Rate = expected.Blackout, expected.DirtyRate, now.Rate
-	})
-	c.s.log.Debug("round", "round", n, "scanned", stats.Scanned, "emitted", stats.Emitted, "sent", cost.PagesSent, "wire_bytes", cost.WireBytes)
+	c.publishRounds(max(found.Memory.Scanned, found.Memory.Emitted))
+	c.s.log.Debug("round", "round", cost.N, "scanned", found.Memory.Scanned, "emitted", found.Memory.Emitted,
+		"sent", sent.PagesSent, "wire_bytes", sent.WireBytes)
 	return nil
 }
+
+// publishFallback says once why another tracker has taken over. why is "" if none has.
+func (c *precopy) publishFallback(why string) {
+	now := c.capture.Tracker.Name()
+	if why != "" && (c.s.progress().Tracker != now || c.current.cost.N == 1) {
+		c.s.publish(why, func(st *workerapi.SessionState) { st.Progress.Tracker = now })
+	}
+}
+
+// publishRounds publishes the history of rounds, and the pause that it predicts for a tree of that many pages.
+func (c *precopy) publishRounds(pages uint64) {
+	now, costs := c.out.Progress(), c.costs()
+	expected := predict(c.rounds, pages, costs)
+	var rounds []workerapi.Round
+	for _, r := range c.rounds {
+		rounds = append(rounds, r.Round)
+	}
+	c.s.publishProgress(func(p *workerapi.Progress) {
+		p.Round = c.current.cost.N
+		p.Rounds = rounds
+		p.PagesTotal = pages
+		p.PagesSent = now.PagesSent
+		p.PagesFound = now.PagesFound
+		p.PagesLeft = 0
+		p.TimeLeft = 0
+		p.WireBytes = now.WireBytes
+		p.Rate = now.Rate
+		p.Expected = workerapi.Expected{Way: costs.Way, Own: expected.Own, Link: expected.Link}
+		p.BlackoutGuess = expected.Blackout
+		p.DirtyRate = expected.DirtyRate
+	})
+}
+
+// costs returns the cost model for the way the memory will be sent, with the past moves that calibrate it. It assumes
+// that the target uses a filler, as most do.
+func (c *precopy) costs() Costs {
+	_, exact := track.AsExact(c.capture.Tracker)
+	costs := watched
+	switch {
+	case !c.isLazy():
+		costs = imaged
+	case !exact:
+		costs = compared
+	}
+	costs.Past = c.s.req.Past
+	return costs
+}
+
+// isLazy reports whether the final dump omits the memory, so that CRIU need not read all of it during the freeze.
+func (c *precopy) isLazy() bool { return c.s.req.Inventory.Engine.LazyPages && !c.capture.WasFull() }
 
 // load measures the CPU load of other programs before a round. The last rounds before the freeze (pace.Closing) have no
 // time for that, and take the lower of the two previous readings.
@@ -123,46 +172,11 @@ func (c *precopy) shape() (shape TreeShape) {
 		}
 	}
 	shape.Sockets = len(sockets)
-	if c.memory.lazy() {
+	if c.isLazy() {
 		shape.Carried, shape.Rebuilt = c.forecaster.quiet, c.forecaster.quiet-c.forecaster.still
 	}
-	if c.memory.lazy() && c.forecaster.enabled() && !c.s.host.cfg.CRIUTasks {
+	if c.isLazy() && c.forecaster.enabled() && !c.s.host.cfg.CRIUTasks {
 		shape.PlainThreads, shape.PlainForks = tasks.Estimate(pids, c.tree.Options().NoRing)
 	}
 	return shape
-}
-
-// catchUp sends what the tree wrote while the freeze was granted and CRIU started. CRIU waits for it, so the freeze
-// follows the last round at once.
-//
-// These rounds leave the files alone, because the dump's options already name the tree's tmpfs mounts. They publish
-// nothing, because the coordinators and the clients would handle the events during the freeze.
-func (c *precopy) catchUp(ctx context.Context) error {
-	if !catchesUp(c.rounds) {
-		return nil
-	}
-	tracker := c.memory.tracker
-	if exact, ok := track.AsExact(tracker); ok {
-		tracker = exact // no fallback now: another tracker may need another kind of dump
-	}
-	inTime, cancel := context.WithTimeout(ctx, catchUpTime)
-	defer cancel()
-	for first := len(c.caughtUp); inTime.Err() == nil && catchesUpAgain(c.caughtUp[first:]); {
-		begun := time.Now()
-		stats, err := tracker.Round(ctx, c.out.offer) // an interrupted round would make the tracker start over
-		if err == nil {
-			err = c.out.drop(stats.Gone)
-		}
-		if err != nil {
-			return errs.Wrap(err, "copy the last changes")
-		}
-		cost, err := c.out.EndRound(inTime)
-		if err != nil {
-			break // the freeze sends what is still queued, or finds the stream broken
-		}
-		c.caughtUp = append(c.caughtUp, workerapi.Round{
-			Track: stats.RoundReport, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
-		})
-	}
-	return ctx.Err()
 }

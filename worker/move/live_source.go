@@ -10,9 +10,7 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/wait"
 	workerapi "drover/worker/api"
-	"drover/worker/files/mirror"
 	"drover/worker/move/rules"
 	"drover/worker/service"
 )
@@ -28,7 +26,6 @@ type liveSource struct {
 	stopWatch func() // ends watchHold; nil while the hold is not watched
 
 	// connect sets these. They stay nil in a session that was recovered after a restart.
-	memory  *memorySender
 	precopy *precopy
 	gate    *connectionGate
 	dump    *finalDump
@@ -66,7 +63,7 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 		return errs.Wrap(err, "track dirty pages")
 	}
 	name := l.tracker.Name()
-	if err := s.openStream(ctx, name, track.FindShared(s.tree.Tree()).Pieces()); err != nil {
+	if err := s.openStream(ctx, l.tracker, track.FindShared(s.tree.Tree()).Pieces()); err != nil {
 		return err
 	}
 	if hasNewState(s.req.Inventory) { // before the pause
@@ -80,13 +77,12 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 	if s.req.Options.Tracker == "softdirty" && name != "softdirty" {
 		s.publish("using the tracker "+name+", because softdirty does not work on this host", func(*workerapi.SessionState) {})
 	}
-	l.memory = &memorySender{s: s.session, process: s.tree, out: s.out, pause: &s.pause, tracker: l.tracker}
 	l.gate = &connectionGate{s: s.session, network: s.tree, background: &s.ending}
 	l.precopy = &precopy{
-		s: s.session, limits: s.limits, tree: s.tree, out: s.out, priority: s.priority, memory: l.memory, files: s.files,
+		s: s.session, limits: s.limits, tree: s.tree, out: s.out, priority: s.priority, capture: s.capture, files: s.files,
 		throttle: throttler{s: s.session}, forecaster: forecaster{s: s.session, tree: s.tree, out: s.out},
 	}
-	l.dump = &finalDump{src: s, memory: l.memory, gate: l.gate, catchUp: l.precopy.catchUp, lastPass: mirror.Still}
+	l.dump = &finalDump{src: s, precopy: l.precopy, gate: l.gate}
 	return nil
 }
 
@@ -130,13 +126,6 @@ func (l *liveSource) do(ctx context.Context, op rules.Op) (err error) {
 	return errs.Wrap(err, "%s", doing[op])
 }
 
-// A dump can fail transiently, for example while a connection waits to be accepted. It is tried up to freezeTries
-// times, and the tree runs for freezePause in between.
-const (
-	freezeTries = 8
-	freezePause = 50 * time.Millisecond
-)
-
 // freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
 func (l *liveSource) freeze(ctx context.Context) (err error) {
 	defer l.src.set.awaitVerdict(ctx)
@@ -154,23 +143,28 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 		return err
 	}
 	l.gate.shut(l.src.set)
-	for try := 1; ; try++ {
+	var dumpErr error
+	err = l.src.capture.Retry(ctx, func() error {
 		if err := l.gate.drain(ctx); err != nil {
 			return err
 		}
-		_, err := l.src.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !l.memory.lazy() || try == freezeTries || !l.src.set.member.Again(allClear) { // a full dump has already streamed pages
-			return l.src.noteNotLive(ctx, err)
-		}
-		l.gate.divert(service.Diversion.Requests)
-		l.src.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
-		if err := l.dump.early.wait(ctx); err != nil { // the stream has one writer at a time
-			return err
-		}
-		if !wait.Sleep(ctx, freezePause) {
-			return ctx.Err()
-		}
+		_, dumpErr = l.src.run(ctx, rules.Freezing)
+		return dumpErr
+	}, l.mayFreezeAgain)
+	if errors.Is(err, dumpErr) {
+		return l.src.noteNotLive(ctx, err)
 	}
+	return err
+}
+
+// mayFreezeAgain reports whether another attempt can follow one that has failed for the moment, and prepares it.
+func (l *liveSource) mayFreezeAgain(failed int, err error) bool {
+	if !l.precopy.isLazy() || !l.src.set.member.Again(allClear) { // a full dump has already streamed pages
+		return false
+	}
+	l.gate.divert(service.Diversion.Requests)
+	l.src.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", failed, err), func(*workerapi.SessionState) {})
+	return true
 }
 
 // dumpAndHold dumps the tree once and returns with it held. After an error the tree runs, unless the dump could not be
@@ -201,7 +195,7 @@ func (l *liveSource) dumpAndHold(ctx context.Context) error {
 }
 
 func (l *liveSource) explainLate() error {
-	l.dump.early.end() // so that the background sender records its cost
+	l.src.capture.StopCopying() // so that the background sender records its cost
 	s, slowest := l.src, l.src.pause.slowest
 	return errs.New(errs.Refused, "the cut-over of %s was called off: it would take much longer than the %s allowed; the slowest part was %s, at %s so far",
 		s.req.Spec.Name, s.limits.Downtime, slowest.what, slowest.took.Round(time.Millisecond)).
@@ -223,13 +217,10 @@ func (l *liveSource) stopCopying() {
 	l.src.cutStream()
 	tracker := l.tracker
 	l.tracker = nil // a second call must not close it again
-	var sending *early
 	if l.dump != nil {
-		sending = l.dump.early
 		l.gate.open()
 	}
 	l.src.ending.Go(func() {
-		sending.end()
 		l.src.closeStream()
 		if tracker == nil {
 			return

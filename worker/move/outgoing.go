@@ -107,24 +107,6 @@ func (o *outgoing) flags(flags uint32) uint32 {
 	return flags
 }
 
-func (o *outgoing) offer(s image.Space, addr uint64, data []byte) error {
-	if s.Kind == image.Shmem {
-		return o.Place(spaceOf(s), addr, data)
-	}
-	return o.Offer(spaceOf(s), addr, data)
-}
-
-// drop frees the target's store slots of spaces that no longer exist. A tree that forks constantly would otherwise fill
-// the store.
-func (o *outgoing) drop(gone []image.Space) error {
-	for _, s := range gone {
-		if err := o.Drop(spaceOf(s)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // announceShared sends the list of shared memory pieces.
 func (o *outgoing) announceShared(shared []track.Piece) error {
 	pieces := []SharedPiece{}
@@ -189,35 +171,5 @@ func (o *outgoing) finish(ctx context.Context, r sourceStatus) (string, error) {
 type eof struct{}
 
 func (eof) Read([]byte) (int, error) { return 0, io.EOF }
-
-// takeImage serves CRIU's page-server protocol on conn and forwards each page to the stream.
-func (o *outgoing) takeImage(conn io.ReadWriter) error {
-	return image.ServePages(conn, &imageSink{out: o}, func(image.Space) bool { return false })
-}
-
-// imageSink forwards a dump's pages to the stream.
-type imageSink struct {
-	out   *outgoing
-	space transfer.Space
-}
-
-func (k *imageSink) Open(s image.Space) error {
-	k.space = spaceOf(s)
-	return k.out.Begin(k.space)
-}
-
-func (k *imageSink) Run(addr uint64, flags uint32, data []byte) error {
-	return k.out.Map(k.space, addr, flags, data)
-}
-
-// Hole records pages that the dump omits. It refuses those that CRIU calls unchanged, because CRIU cannot know that.
-func (k *imageSink) Hole(addr uint64, flags uint32, n uint64) error {
-	if flags&image.PEParent != 0 {
-		return errs.New(errs.Failed, "CRIU has left page %#x to a parent image, and the dump has none", addr)
-	}
-	return k.out.MapAbsent(k.space, addr, flags, n)
-}
-
-func (k *imageSink) Close() error { return nil }
 
 func spaceOf(s image.Space) transfer.Space { return transfer.Space{Kind: uint8(s.Kind), ID: s.ID} }

@@ -1,9 +1,13 @@
 package move
 
 import (
+	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"drover/internal/errs"
+	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/move/rules"
 )
@@ -38,15 +42,18 @@ type roundReporter struct {
 	round int          // the round's number
 	pages uint64       // estimated pages of the tree, used until a round has counted them
 	stage atomic.Int32 // a roundStage
+	stop  func()       // is idempotent
 }
 
-// enter records that the round has reached a stage.
-func (r *roundReporter) enter(stage roundStage) { r.stage.Store(int32(stage)) }
-
-// start publishes the progress periodically until stop is called.
-func (r *roundReporter) start() (stop func()) {
-	before, ended, done := r.out.Progress(), make(chan struct{}), make(chan struct{})
-	begun := time.Now()
+// startReporter publishes the progress of a round periodically, until stop is called.
+func startReporter(s *session, out *outgoing, round int, pages uint64) *roundReporter {
+	r := &roundReporter{s: s, out: out, round: round, pages: pages}
+	before, begun := out.Progress(), time.Now()
+	ended, done := make(chan struct{}), make(chan struct{})
+	r.stop = sync.OnceFunc(func() {
+		close(ended)
+		<-done
+	})
 	go func() {
 		defer close(done)
 		again := time.NewTicker(progressEvery)
@@ -60,7 +67,22 @@ func (r *roundReporter) start() (stop func()) {
 			}
 		}
 	}()
-	return func() { close(ended); <-done }
+	return r
+}
+
+// enter records that the round has reached a stage.
+func (r *roundReporter) enter(stage roundStage) { r.stage.Store(int32(stage)) }
+
+// drain waits until the target has all that the round has read.
+func (r *roundReporter) drain(ctx context.Context) (transfer.RoundReport, error) {
+	r.enter(draining)
+	return r.out.EndRound(ctx)
+}
+
+// describe stops reporting a round that has failed, and says in its error which one it was.
+func (r *roundReporter) describe(err error) error {
+	r.stop()
+	return errs.Wrap(err, "round %d of %s", r.round, r.s.req.Spec.Name)
 }
 
 // report publishes one progress event.

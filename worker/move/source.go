@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/transfer"
 	workerapi "drover/worker/api"
+	"drover/worker/capture"
 	"drover/worker/host/pace"
 	"drover/worker/move/rules"
 	"drover/worker/service"
@@ -31,6 +33,7 @@ type source struct {
 
 	// openStream sets these. They stay nil in a session that was recovered after a restart, which sends nothing.
 	out      *outgoing
+	capture  *capture.Capture
 	priority *sourcePriority
 	files    *fileSender
 	set      *sourceSet
@@ -105,14 +108,16 @@ func (s *source) connect(ctx context.Context) error {
 	return s.strategy.connect(ctx)
 }
 
-// openStream opens the stream to the target, and creates the parts that write to it. tracker is the name of the dirty-page
-// tracker and shared lists the tree's shared memory; both are empty if no memory is sent.
-func (s *source) openStream(ctx context.Context, tracker string, shared []track.Piece) (err error) {
+// openStream opens the stream to the target, and creates the capture and the other parts that write to it. shared lists the
+// tree's shared memory. It and tracker are nil if no memory is sent.
+func (s *source) openStream(ctx context.Context, tracker track.Tracker, shared []track.Piece) (err error) {
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
 	s.priority = &sourcePriority{s: s.session, tree: s.tree, out: s.out, pacer: &s.pacer}
-	s.files = &fileSender{s: s.session, tree: s.tree, out: s.out, pacer: &s.pacer, pause: &s.pause}
+	sink := &streamSink{out: s.out, pacer: &s.pacer, repay: func() { s.host.memory.Repay(s.req.Migration) }}
+	s.capture = s.newCapture(tracker, sink)
+	s.files = &fileSender{s: s.session, tree: s.tree, out: s.out, capture: s.capture, sink: sink, pause: &s.pause}
 	s.set = &sourceSet{s: s.session, tree: s.tree}
 	if err := s.out.announceShared(shared); err != nil {
 		return errs.Wrap(err, "send the list of shared memory")
@@ -122,9 +127,34 @@ func (s *source) openStream(ctx context.Context, tracker string, shared []track.
 	kept := s.out.Progress().PagesKept
 	s.update(func(st *rules.Session) {
 		p := &st.Progress
-		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, tracker, s.req.Options.Compression
+		p.Bandwidth = own
+		p.PagesKept = kept
+		p.Compression = s.req.Options.Compression
+		if tracker != nil {
+			p.Tracker = tracker.Name()
+		}
 	})
 	return nil
+}
+
+// newCapture returns the capture of the tree.
+func (s *source) newCapture(tracker track.Tracker, sink *streamSink) *capture.Capture {
+	subject := s.tree.Subject()
+	subject.Tracker = tracker
+	subject.Log = s.log
+	c := capture.New(subject, sink)
+	c.Level = slog.LevelInfo
+	c.OnCost = s.pause.spent
+	c.Lend = func(need int64) int64 { return s.host.memory.Lend(s.req.Migration, leastDigests, need) }
+	return c
+}
+
+// awaitEnding waits for the clean-up in the background, and completes it. The tree is not frozen any more, or never will run.
+func (s *source) awaitEnding() {
+	s.ending.Wait()
+	if s.capture != nil {
+		s.capture.Close()
+	}
 }
 
 // cutStream makes all writes to the stream fail at once, if there is a stream.
@@ -137,6 +167,7 @@ func (s *source) cutStream() {
 // closeStream frees the stream after cutStream. That can be slow, so callers run it in the background.
 func (s *source) closeStream() {
 	if s.out != nil {
+		s.capture.StopCopying()
 		s.files.awaitAsk() // the tree's files must not be closed while Ask uses them
 		s.out.Close()
 	}
@@ -219,7 +250,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 			s.update(func(*rules.Session) { s.thawedAt = time.Now() })
 		}
 	case rules.Return:
-		s.ending.Wait()
+		s.awaitEnding()
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
 		err = s.strategy.giveBack(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.Kill:
@@ -229,7 +260,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	case rules.Fence:
 		err = s.tree.Fence(ctx)
 	case rules.Leave:
-		s.ending.Wait()
+		s.awaitEnding()
 		if s.snapshot().Kept {
 			err = s.strategy.keep(ctx)
 			break

@@ -3,28 +3,26 @@ package move
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"time"
 
-	"drover/engine"
-	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 	"drover/worker/attached"
-	"drover/worker/files/mirror"
+	"drover/worker/capture"
 	"drover/worker/service"
 )
 
-// fileSender copies the tree's files to the target in passes, each of which sends what has changed since the last. Before
-// the first pass it settles with the target what needs sending, over file channels (ask, wanted.go, container.go).
+// fileSender does for the tree's files what a move needs besides the passes of its capture. Before the first pass it settles
+// with the target what needs sending, over file channels (ask, wanted.go, container.go).
 type fileSender struct {
-	s     *session
-	tree  *service.Source
-	out   *outgoing
-	pacer *pacer
-	pause *pauseTimer
+	s       *session
+	tree    *service.Source
+	out     *outgoing
+	capture *capture.Capture
+	sink    *streamSink
+	pause   *pauseTimer
 
 	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
 	// attachedAt is when the start files were sent. It is zero if they need not be sent again before the pause.
@@ -56,7 +54,11 @@ func (f *fileSender) ask(ctx context.Context) {
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		has, err := f.tree.Ask(ctx, f.reserveDigests, conn)
+		var has int64
+		dirs, err := f.tree.Dirs()
+		if err == nil {
+			has, err = f.capture.Ask(ctx, dirs, conn)
+		}
 		f.s.host.memory.Repay(f.s.req.Migration)
 		if err != nil {
 			f.s.log.Warn("the target has not said which files it has", "error", err)
@@ -73,81 +75,24 @@ func (f *fileSender) awaitAsk() {
 	}
 }
 
-// reserveDigests grants memory for digests of files.
-func (f *fileSender) reserveDigests(need int64) int64 {
-	return f.s.host.memory.Lend(f.s.req.Migration, leastDigests, need)
-}
-
-// send sends what has changed in the tree's files.
-func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (FilesCost, error) {
-	if f.asked != nil {
-		if err := wait.On(ctx, f.asked); err != nil {
-			return FilesCost{}, err
-		}
+// roundOptions returns the options that the rounds of live and cold moves have in common.
+func (f *fileSender) roundOptions(r *roundReporter) capture.RoundOptions {
+	return capture.RoundOptions{
+		Describe: r.describe,
+		BeforeFiles: func(ctx context.Context) error {
+			r.enter(readingFiles)
+			if f.asked == nil {
+				return nil
+			}
+			return wait.On(ctx, f.asked)
+		},
 	}
-	m := f.tree
-	if pass.When == mirror.Running {
-		if _, err := m.Tmpfs(); err != nil {
-			return FilesCost{}, err
-		}
-	}
-	pass.Lend = f.reserveDigests
-	defer f.s.host.memory.Repay(f.s.req.Migration)
-	begun := time.Now()
-	var found mirror.Found
-	out := waiter{pacer: f.pacer}
-	err := f.out.changes(func(w io.Writer) (err error) {
-		out.Writer = w
-		found, err = m.Mirror(ctx, pass, &out)
-		return err
-	})
-	took := time.Since(begun)
-	if found.NoEvents != nil {
-		f.s.log.Info("large files are read whole when they change", "why", found.NoEvents)
-	}
-	if found.Scanned != nil {
-		f.s.log.Info("every pass looks at all files of a volume", "why", found.Scanned)
-	}
-	if pass.When != mirror.Running {
-		f.pause.spent("the file "+found.Longest.Path, found.Longest.Took)
-		f.s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
-	}
-	return FilesCost{
-		Sent: found.Sent, Took: took, Look: max(0, took-out.took-found.Listening), Paced: out.paced, Listening: found.Listening,
-		Longest: found.Longest.Path, LongestTook: found.Longest.Took,
-	}, err
 }
 
 // sendLast sends the last changes of a tree that has not run since a time.
-func (f *fileSender) sendLast(ctx context.Context, when mirror.When, since time.Time) error {
-	if _, err := f.send(ctx, mirror.PassOptions{When: when, Last: true, Since: since}); err != nil {
-		return errs.Wrap(err, "carry files")
+func (f *fileSender) sendLast(ctx context.Context, since time.Time) error {
+	if err := f.capture.LastFiles(ctx, since); err != nil {
+		return err
 	}
 	return f.sendChangedStartFiles(ctx)
-}
-
-// sameTmpfs fails the dump if the frozen tree's tmpfs mounts differ from those in the dump's options.
-func (f *fileSender) sameTmpfs() error {
-	changed, err := f.tree.Tmpfs()
-	if err == nil && changed {
-		err = errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
-			WithNext("try again")
-	}
-	return err
-}
-
-// waiter paces writes, and adds up how long they take.
-type waiter struct {
-	io.Writer
-	pacer *pacer
-	took  time.Duration
-	paced time.Duration // part of took
-}
-
-func (w *waiter) Write(b []byte) (int, error) {
-	begun := time.Now()
-	w.paced += w.pacer.wait()
-	n, err := w.Writer.Write(b)
-	w.took += time.Since(begun)
-	return n, err
 }

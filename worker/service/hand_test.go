@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
+	"drover/worker/files"
 	"drover/worker/files/mirror"
 	"drover/worker/records"
 	"drover/worker/resources"
@@ -338,9 +340,11 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 		return err
 	}
 	var moved [][]byte // the passes
+	sender := files.NewSender(h.log)
+	defer sender.Close()
 	carry := func(pass mirror.PassOptions) error {
 		var out bytes.Buffer
-		_, err := l.Mirror(ctx, pass, &out)
+		_, err := passOver(ctx, l, sender, pass, &out)
 		moved = append(moved, out.Bytes())
 		return err
 	}
@@ -446,4 +450,13 @@ func (h *Host) acceptTarget(ctx context.Context, s step) (int, error) {
 		return 0, err
 	}
 	return hold.Pid(), shell.Accept(ctx, hold.Pid(), s.Epoch, s.Final == migration.Stopped)
+}
+
+// passOver makes one pass over a source's files, as the capture of a move does.
+func passOver(ctx context.Context, src *Source, with *files.Sender, pass mirror.PassOptions, out io.Writer) (mirror.Found, error) {
+	dirs, err := src.dirsOfPass(ctx, pass.When)
+	if err != nil {
+		return mirror.Found{}, err
+	}
+	return with.Pass(ctx, dirs, src.writers, pass, out)
 }

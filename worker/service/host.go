@@ -67,9 +67,8 @@ type Host struct {
 	forgetting   sync.Mutex         // is held while the ended copies of a set are removed
 	projectAsked map[string]bool    // the services for which addProjectLocked has had an answer
 
-	mu       sync.Mutex // guards what follows, and the programs and root of each outgoing
+	mu       sync.Mutex // guards services
 	services map[string]*Service
-	outgoing map[*Service]*outgoing // for each service whose files a move has asked for
 }
 
 // Open loads the records, reconnects to the keepers and reconciles what happened to the trees while no worker ran.

@@ -23,7 +23,7 @@ import (
 )
 
 // mirrored has the target's copy follow the source.
-func mirrored(t *testing.T, l *Source, s *Reservation, pass mirror.PassOptions) mirror.Found {
+func mirrored(t *testing.T, l *Source, s *Reservation, sender *files.Sender, pass mirror.PassOptions) mirror.Found {
 	t.Helper()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
@@ -32,7 +32,7 @@ func mirrored(t *testing.T, l *Source, s *Reservation, pass mirror.PassOptions) 
 		r.CloseWithError(err)
 		ended <- err
 	}()
-	found, err := l.Mirror(t.Context(), pass, w)
+	found, err := passOver(t.Context(), l, sender, pass, w)
 	w.CloseWithError(err)
 	if err := errors.Join(err, <-ended); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,9 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 	write(t, from+"/table", strings.Repeat("row", 1<<20))
 	write(t, from+"/deep/inner/one", "1")
 	write(t, l.svc.host.here.Store.Output("w")+"/stdout", "said")
-	if found := mirrored(t, l, s, mirror.PassOptions{}); found.Longest.Path != "/data/table" || found.Sent < 3<<20 {
+	sender := files.NewSender(l.svc.host.log)
+	defer sender.Close()
+	if found := mirrored(t, l, s, sender, mirror.PassOptions{}); found.Longest.Path != "/data/table" || found.Sent < 3<<20 {
 		t.Errorf("found %+v", found)
 	}
 	if err := errors.Join(os.Rename(from+"/deep/inner/one", from+"/deep/inner/two"), os.Link(from+"/deep/inner/two", from+"/deep/inner/three"), os.Chmod(from, 0o751)); err != nil {
@@ -75,10 +77,10 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	if found := mirrored(t, l, s, mirror.PassOptions{When: mirror.Still}); found.Sent > 8192 {
+	if found := mirrored(t, l, s, sender, mirror.PassOptions{When: mirror.Still}); found.Sent > 8192 {
 		t.Errorf("%d bytes were sent for 4", found.Sent)
 	}
-	mirrored(t, l, s, mirror.PassOptions{When: mirror.Again, Last: true})
+	mirrored(t, l, s, sender, mirror.PassOptions{When: mirror.Again, Last: true})
 
 	for path, want := range map[string]string{
 		to + "/table": strings.Repeat("row", 1<<20) + "last", to + "/deep/inner/two": "1", to + "/deep/inner/three": "1", s.svc.host.here.Store.Output("w") + "/stdout": "said",

@@ -2,7 +2,7 @@ package service
 
 import (
 	"context"
-	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +30,9 @@ type Source struct {
 	hold   engine.Hold
 	kept   keptPackets
 	checks atomic.Pointer[func()] // ends HoldChecks
+
+	mu    sync.Mutex // guards extra
+	extra extraFiles
 }
 
 // Acquire assigns a local workload's tree to a live move. Until the tree is returned, the workload is "migrating",
@@ -121,12 +124,8 @@ func (src *Source) Hold() engine.Hold { return src.hold }
 func (src *Source) Engine() engine.Engine { return src.svc.dumpEngine(src.client, src.rec) }
 
 func (src *Source) Options() engine.Options {
-	src.svc.host.mu.Lock()
-	defer src.svc.host.mu.Unlock()
 	opts := src.opts
-	if o := src.svc.host.outgoing[src.svc]; o != nil {
-		opts.External = driver.MergeExternal(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
-	}
+	opts.External = driver.MergeExternal(opts.External, src.extras().programs.External())
 	// it may have mounted or unmounted something since it was acquired
 	if mounted, err := mounts.HostMountsOf(src.rec.Spec, src.rec.Pid); err == nil {
 		opts.External = driver.MergeExternal(opts.External, mounts.ExternalHostMounts(mounted))
@@ -328,10 +327,7 @@ func (src *Source) settle(ctx context.Context, f func(*records.Record) error, wh
 	}
 	r.Migration, r.Role, r.Before = "", "", ""
 	r.Added, r.Cold, r.Service.Cold = 0, nil, false
-	src.svc.host.mu.Lock()
-	src.svc.host.outgoing[src.svc].close()
-	delete(src.svc.host.outgoing, src.svc)
-	src.svc.host.mu.Unlock()
+	src.closeExtras()
 	return src.svc.host.here.Store.Put(r)
 }
 

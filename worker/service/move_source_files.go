@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/capture"
 	"drover/worker/driver"
 	"drover/worker/files"
 	"drover/worker/files/local"
@@ -20,78 +21,75 @@ import (
 	"drover/worker/resources"
 )
 
-// outgoing returns what this migration has sent so far. It drops the state of an earlier migration.
-type outgoing struct {
-	id     migration.ID
-	sender *files.Sender
-	local  *local.Sender // nil unless local files were offered
-	// What the target wants, besides the tree's files:
-	programs *programs.Prepared
-	root     *os.File // a root that is not the tree's own; nil if none is carried
+// extraFiles is what a move takes along besides the tree's own directories.
+type extraFiles struct {
+	local    *local.Sender      // nil unless local files were offered
+	programs *programs.Prepared // that the target lacks
+	root     *os.File           // a root that is not the tree's own; nil if none is carried
 }
 
-// close frees the open files. o may be nil.
-func (o *outgoing) close() {
-	if o == nil {
-		return
-	}
-	o.sender.Close()
-	o.programs.Close()
-	if o.root != nil {
-		o.root.Close()
-	}
+// extras returns a copy of src.extra.
+func (src *Source) extras() extraFiles {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	return src.extra
 }
 
-// outgoing returns this migration's, and creates it if needed.
-func (src *Source) outgoing() *outgoing {
-	mv := src.svc.host
-	mv.mu.Lock()
-	defer mv.mu.Unlock()
-	if mv.outgoing == nil {
-		mv.outgoing = map[*Service]*outgoing{}
+// closeExtras frees the open files.
+func (src *Source) closeExtras() {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	src.extra.programs.Close()
+	if src.extra.root != nil {
+		src.extra.root.Close()
 	}
-	if o := mv.outgoing[src.svc]; o == nil || o.id != src.id {
-		o.close()
-		mv.outgoing[src.svc] = &outgoing{id: src.id, sender: files.NewSender(mv.log.With("workload", src.svc.Name))}
-	}
-	return mv.outgoing[src.svc]
+	src.extra = extraFiles{}
 }
 
-// list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
-func (src *Source) list() (files.List, error) {
-	o, list := src.outgoing(), src.files().In(src.commonVolumes())
-	src.svc.host.mu.Lock()
-	wanted, root := o.programs, o.root
-	src.svc.host.mu.Unlock()
-	if wanted != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
+// Subject returns what a capture of the tree needs, except for a tracker.
+func (src *Source) Subject() capture.Subject {
+	s := capture.Subject{
+		Tree: src.Tree(), Engine: src.Engine(), OpenMemory: src.client.OpenMemory, Files: src.dirsOfPass, Writers: src.writers,
+		Log: src.svc.host.log.With("workload", src.svc.Name),
+	}
+	if src.rec.Spec.Traits().OwnTmpfs && src.rec.Cold == nil {
+		s.Tmpfs = func() ([]files.OpenedTmpfs, error) {
+			mounted, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
+			return mounted, errs.Wrap(err, "inspect what service %s has mounted", src.svc.Name)
+		}
+	}
+	return s
+}
+
+// Dirs returns the directories to send, adjusted to what the target wants. It also flushes shared volumes, so that every
+// host sees what was written to them.
+func (src *Source) Dirs() (files.List, error) {
+	extra, list := src.extras(), src.files().In(src.commonVolumes())
+	if extra.programs != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
 		list = append(list, files.OutputDir(src.svc.host.here.Store.Output(src.svc.Name)))
 	}
 	for i := range list {
 		if list[i].Number == files.Output {
-			list[i].Skip = wanted.Spare
+			list[i].Skip = extra.programs.Spare
 		}
 	}
-	if root != nil {
+	if extra.root != nil {
 		d := files.RootDir("")
-		d.Opener = func() (*os.File, error) { return files.Duplicate(root) }
+		d.Opener = func() (*os.File, error) { return files.Duplicate(extra.root) }
 		list = append(list, d)
 	}
-	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), wanted.Check())
+	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), extra.programs.Check())
 }
 
-// Mirror writes to out the changes that bring the target's copy of the files up to date. It also flushes shared
-// volumes, so that every host sees what was written to them. After an error the state of the copy is undefined.
-func (src *Source) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
-	list, err := src.list()
-	if picker := src.outgoing().local; picker != nil && err == nil {
+// dirsOfPass is Dirs with the host's local files that go with the tree.
+func (src *Source) dirsOfPass(ctx context.Context, when mirror.When) (files.List, error) {
+	list, err := src.Dirs()
+	if picker := src.extras().local; picker != nil && err == nil {
 		var dir files.Dir
-		dir, err = picker.Dir(ctx, pass.When)
+		dir, err = picker.Dir(ctx, when)
 		list = append(list, dir)
 	}
-	if err == nil {
-		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
-	}
-	return found, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
+	return list, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
 }
 
 // OfferLocal offers the host's local files to TargetFiles.TakeLocal at the other end of conn. Mirror then sends those
@@ -100,32 +98,11 @@ func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWr
 	if conn == nil {
 		return src.svc.host.local.MayGoWithout(ctx, src.rec, target)
 	}
-	src.outgoing().local, err = src.svc.host.local.Offer(ctx, src.rec, conn)
+	picker, err := src.svc.host.local.Offer(ctx, src.rec, conn)
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	src.extra.local = picker
 	return err
-}
-
-// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
-// Mirror sends their files too, and Options excludes them from the dump.
-func (src *Source) Tmpfs() (changed bool, err error) {
-	if !src.rec.Spec.Traits().OwnTmpfs || src.rec.Cold != nil {
-		return false, nil
-	}
-	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
-	if err != nil {
-		return false, errs.New(errs.KindOf(err), "inspect what service %s has mounted: %w", src.svc.Name, err)
-	}
-	return src.outgoing().sender.Meet(here), nil
-}
-
-// Ask asks TargetFiles.Tell at the other end of conn for earlier versions of the tree's files, before any is sent.
-// reserve grants memory for their digests. Ask returns the bytes that the target has; after an error none of them is
-// used.
-func (src *Source) Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
-	list, err := src.list()
-	if err != nil {
-		return 0, err
-	}
-	return src.outgoing().sender.Ask(ctx, list, reserve, conn)
 }
 
 // Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
@@ -152,10 +129,10 @@ func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
 		prepared.Close()
 		return errs.New(errs.KindOf(err), "take the programs of service %s along: %w", src.svc.Name, err)
 	}
-	o := src.outgoing()
-	src.svc.host.mu.Lock()
-	defer src.svc.host.mu.Unlock()
-	o.programs, o.root = prepared, root
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	src.extra.programs = prepared
+	src.extra.root = root
 	return nil
 }
 

@@ -145,7 +145,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			taken, err := h.PointsOf(ctx, name)
 			if t, ok := taken.(*Taker); ok && fails != "" {
-				t.Engine = &failing{Engine: t.Engine, how: fails}
+				t.Capture.Engine = &failing{Engine: t.Engine, how: fails}
 			}
 			return taken, err
 		},

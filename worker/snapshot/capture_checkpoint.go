@@ -8,20 +8,23 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/model/migration"
+	"drover/worker/capture"
 	"drover/worker/files"
 	"drover/worker/files/programs"
 	"drover/worker/points"
 )
 
-// Checkpoint captures a tree once, into a directory. CRIU writes all of its memory there during the freeze.
+// Checkpoint captures a tree once, into a directory. CRIU writes all of its memory and its tmpfs mounts there
+// during the freeze.
 type Checkpoint struct {
-	capture
+	saver
+	copies *Dir
 }
 
 // BeginCheckpoint copies the files of the running tree into dir, which is empty. The caller closes the result.
 func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, error) {
-	c := &Checkpoint{capture: newCapture(s)}
-	c.copies = dir
+	c := &Checkpoint{saver: saver{Subject: s}, copies: dir}
+	c.Capture = capture.New(c.captureSubject(), dirSink{dir})
 	err := CheckOutsideVolumes(s.Host, dir.Path(), s.Record)
 	if err == nil {
 		err = c.askManager(ctx)
@@ -36,7 +39,7 @@ func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, err
 		err = dir.makeCopies(ctx, list)
 	}
 	if err == nil {
-		err = c.rounds(ctx, nil, 1)
+		err = c.Capture.Rounds(ctx, &checkpointRounds{rounds: rounds{least: 1}})
 	}
 	if err != nil {
 		c.Close()
@@ -47,8 +50,7 @@ func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, err
 
 // Close frees what it needed to copy files. The directory stays open.
 func (c *Checkpoint) Close() {
-	c.sender.Close()
-	c.whole.programs.Close()
+	c.close()
 }
 
 // Seal completes a checkpoint after its Dump, whether or not the tree is still held. It returns the manifest's digest
@@ -74,8 +76,7 @@ func (c *Checkpoint) Dump(ctx context.Context, options engine.Options, final mig
 	if err := c.copies.dropImages(); err != nil {
 		return nil, m, err
 	}
-	req := engine.DumpRequest{Tree: c.Record.Tree(), Options: m.Options, FinalState: final, Images: c.copies.File}
-	hold, err := c.dump(ctx, req, func(time.Time) {})
+	hold, err := c.dump(ctx, capture.Dump{Options: m.Options, FinalState: final, Images: c.copies.File}, nil, func(time.Time) {})
 	if err != nil {
 		return nil, m, err
 	}
@@ -88,4 +89,29 @@ func (c *Checkpoint) Dump(ctx context.Context, options engine.Options, final mig
 		err = plan.Rebind(images, kept, plan.Paths())
 	}
 	return hold, m, err
+}
+
+// dirSink is where the capture of a checkpoint goes: into the copies in its directory.
+type dirSink struct{ dir *Dir }
+
+func (k dirSink) Files(ctx context.Context, dirs files.List, write func(io.Writer) error) error {
+	if len(dirs) == 0 {
+		return nil
+	}
+	return k.dir.updateCopies(ctx, write)
+}
+
+// checkpointRounds is the capture.Schedule of a checkpoint.
+type checkpointRounds struct {
+	rounds
+	noEvents bool
+}
+
+func (s *checkpointRounds) BeforeRound(context.Context) (capture.RoundOptions, error) {
+	return capture.RoundOptions{Files: s.files(s.noEvents)}, nil
+}
+
+func (s *checkpointRounds) AfterRound(_ context.Context, r capture.Round) (again bool, _ error) {
+	s.noEvents = s.noEvents || r.Files.NoEvents != nil
+	return s.add(r, false), nil
 }

@@ -19,7 +19,9 @@ func NewFilePoints(s Subject, why string, thawed func(context.Context) (context.
 	s.Engine = s.Host.Keeper(s.Record.Spec.Name).Freezer()
 	p, err := NewPoints(s, noMemory{}, thawed)
 	if err == nil {
-		p.filesOnly, p.undumpable = true, why
+		p.filesOnly = true
+		p.undumpable = why
+		p.Capture.Tmpfs = nil
 	}
 	return p, err
 }
@@ -38,7 +40,7 @@ func (noMemory) Round(context.Context, func(image.Space, uint64, []byte) error) 
 }
 
 // whyFilesOnly returns what the tree's manager or the doctor has said against a dump, or "".
-func (c *capture) whyFilesOnly() string {
+func (c *saver) whyFilesOnly() string {
 	if saved := c.whole.setup.Container; saved != nil {
 		return saved.Needs.FilesOnly
 	}
@@ -47,7 +49,7 @@ func (c *capture) whyFilesOnly() string {
 
 // checkKind fails if the capture is to have processes that cannot be dumped, or the other way round. The next restore point
 // is then of the right kind.
-func (c *capture) checkKind() error {
+func (c *saver) checkKind() error {
 	switch why := c.whyFilesOnly(); {
 	case why != "" && !c.filesOnly:
 		return errs.New(errs.Refused, "%s", why).WithNext("drover protect %s saves its files without its processes", c.Record.Spec.Name)

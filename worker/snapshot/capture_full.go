@@ -1,44 +1,13 @@
 package snapshot
 
 import (
-	"context"
-	"errors"
-	"io"
-	"time"
-
-	"golang.org/x/sys/unix"
-
-	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/osfile"
 )
 
-// dumpFull makes the images of a lazy dump by a full one. CRIU streams all pages, and those that a lazy dump omits are
-// dropped. So the point is like any other: it needs no room for the memory here, and sends only what has changed.
-func (p *Points) dumpFull(ctx context.Context, req engine.DumpRequest, frozen func(at time.Time)) (engine.Hold, error) {
-	ours, theirs, err := osfile.SocketPair(unix.SOCK_STREAM, "pages")
-	if err != nil {
-		return nil, errs.New(errs.Failed, "make a socket for the pages: %w", err)
-	}
-	served := make(chan error, 1)
-	go func() {
-		defer ours.Close() // after an error, that ends the dump
-		sink := &lazyImages{dir: p.Images}
-		err := image.ServePages(ours, sink, nil)
-		served <- errors.Join(err, sink.Close())
-	}()
-	req.Lazy, req.LazyShared, req.Pages = false, false, theirs
-	hold, err := p.dump(ctx, req, frozen)
-	_ = unix.Shutdown(int(theirs.Fd()), unix.SHUT_RDWR) // a CRIU that has failed may still have it open
-	theirs.Close()
-	if failed := <-served; err == nil || !errors.Is(failed, io.ErrUnexpectedEOF) { // else it only shows the dump's end
-		err = errors.Join(failed, err)
-	}
-	return hold, err
-}
-
-// lazyImages is an image.PageSink that writes pagemaps and page files as a lazy dump does.
+// lazyImages is the image.PageSink of a restore point whose dump cannot be lazy. It writes the images that a lazy dump would,
+// and drops the pages that such a dump omits. So the point is like any other: it needs no room for the memory here, and sends
+// only what has changed.
 type lazyImages struct {
 	dir    string
 	spaces uint32

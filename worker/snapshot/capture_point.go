@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/capture"
 	"drover/worker/driver/shm"
 	"drover/worker/files"
 	"drover/worker/host/mounts"
@@ -25,22 +26,36 @@ import (
 
 // Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.
 type Points struct {
-	capture
-	Images string // the directory of each point's images, on a tmpfs
-	sent   points.ImageSender
+	saver
+	With   *points.Party // keeps the dump in step with those of other trees; nil if it is captured alone
+	Images string        // the directory of each point's images, on a tmpfs
 
+	sink   *pointSink
+	sent   points.ImageSender
+	thawed func(context.Context) (context.Context, func())
+
+	stops   int // by the tracker, in the rounds of the current point
+	stopped time.Duration
+
+	noEvents       bool // large files are read whole when they change
 	hasConnections bool // the last Dump has the state of the TCP connections
-	warnedOfFull   bool // the log says that CRIU dumps all memory
 }
 
 // NewPoints takes ownership of the tree's tracker. thawed limits a context to the time in which the tree can be
 // tracked.
 func NewPoints(s Subject, tracker track.Tracker, thawed func(context.Context) (context.Context, func())) (*Points, error) {
+	p := &Points{saver: saver{Subject: s}, thawed: thawed, sink: &pointSink{memory: points.NewMemory()}}
 	// The leading dot separates the directory from those of incoming trees, which are named after workloads.
-	p := &Points{capture: newCapture(s), Images: s.Host.Images(".point-" + s.Record.Spec.Name)}
-	p.tracked = &trackedMemory{tracker: tracker, thawed: thawed, sent: points.NewMemory(), log: s.Host.Log}
+	p.Images = s.Host.Images(".point-" + s.Record.Spec.Name)
+	subject := p.captureSubject()
+	subject.Tracker = tracker
+	subject.OpenMemory = s.Host.Keeper(s.Record.Spec.Name).OpenMemory
+	if s.Record.Spec.Traits().OwnTmpfs {
+		subject.Tmpfs = func() ([]files.OpenedTmpfs, error) { return s.Driver.Inspector.Tmpfs(s.Record, engine.Options{}) }
+	}
+	p.Capture = capture.New(subject, p.sink)
 	var err error
-	if p.held, err = newSpool(); err != nil {
+	if p.sink.held, err = newSpool(); err != nil {
 		p.Close()
 		return nil, err
 	}
@@ -49,13 +64,12 @@ func NewPoints(s Subject, tracker track.Tracker, thawed func(context.Context) (c
 
 // Close detaches from the tree and frees all resources.
 func (p *Points) Close() {
-	if err := p.tracked.tracker.Close(); err != nil {
+	if err := p.Capture.Tracker.Close(); err != nil {
 		p.Host.Log.Warn("tracker not detached", "workload", p.Record.Spec.Name, "error", err)
 	}
-	p.sender.Close()
-	p.whole.programs.Close()
-	if p.held != nil {
-		p.held.file.Close()
+	p.close()
+	if p.sink.held != nil {
+		p.sink.held.file.Close()
 	}
 	_ = os.RemoveAll(p.Images)
 }
@@ -71,17 +85,60 @@ func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Co
 	if err := p.sortLocal(ctx); err != nil {
 		return err
 	}
-	p.held.reset()
-	p.tracked.stops, p.tracked.stopped = 0, 0
-	for least := leastRounds; ; least = 1 {
-		if err := p.rounds(ctx, out, least); err != nil || !ready(ctx) {
+	p.sink.held.reset()
+	p.stops = 0
+	p.stopped = 0
+	for least := minRounds; ; least = 1 {
+		err := p.Capture.Rounds(ctx, &pointRounds{rounds: rounds{least: least}, points: p, link: out})
+		if err != nil || !ready(ctx) {
 			return err
 		}
 	}
 }
 
+// pointRounds is the capture.Schedule of a restore point.
+type pointRounds struct {
+	rounds
+	points *Points
+	link   io.Writer // to the hosts that keep the point
+	spill  *spill    // of the round that is under way
+}
+
+// maxHeld is how many bytes the rounds buffer. The buffer is sent after the freeze, so that rounds need not wait for the link.
+const maxHeld = 256 << 20
+
+func (s *pointRounds) BeforeRound(context.Context) (capture.RoundOptions, error) {
+	p := s.points
+	s.spill = &spill{held: p.sink.held, most: maxHeld, out: s.link}
+	p.sink.out = s.spill
+	return capture.RoundOptions{Tracker: whileThawed{p.Capture.Tracker, p.thawed}, Files: s.files(p.noEvents)}, nil
+}
+
+func (s *pointRounds) AfterRound(_ context.Context, r capture.Round) (again bool, _ error) {
+	p := s.points
+	p.stops += r.Memory.Stops
+	p.stopped += r.Memory.AllStopped
+	p.noEvents = p.noEvents || r.Files.NoEvents != nil
+	return s.add(r, s.spill.spilled), nil
+}
+
+// whileThawed is a tracker whose rounds end when the tree can no longer be tracked.
+type whileThawed struct {
+	track.Tracker
+	limit func(context.Context) (context.Context, func())
+}
+
+func (t whileThawed) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (track.RoundStats, error) {
+	ctx, done := t.limit(ctx)
+	defer done()
+	if ctx.Err() != nil {
+		return track.RoundStats{}, context.Cause(ctx)
+	}
+	return t.Tracker.Round(ctx, emit)
+}
+
 // Stops returns how often the tracker has held up a process since Begin, and for how long in all.
-func (p *Points) Stops() (int, time.Duration) { return p.tracked.stops, p.tracked.stopped }
+func (p *Points) Stops() (int, time.Duration) { return p.stops, p.stopped }
 
 // NewDir returns an empty directory for the next Dump. The caller closes it.
 func (p *Points) NewDir() (*Dir, error) {
@@ -97,20 +154,20 @@ func (p *Points) Dump(
 	ctx context.Context, r records.Record, dir *Dir, options engine.Options, connections bool, frozen func(at time.Time),
 ) (engine.Hold, Manifest, error) {
 	m := p.describe(r, options, migration.Running)
-	req := engine.DumpRequest{Tree: r.Tree(), Options: m.Options, FinalState: migration.Running, Images: dir.File, Lazy: true, LazyShared: true}
-	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
-	req.Options.CarryConnections, p.hasConnections = !p.Host.CRIUConnections, connections
-	req.Options.CarryTasks = req.Options.CarryConnections && !p.Host.CRIUTasks
+	d := capture.Dump{
+		Options: m.Options, FinalState: migration.Running, Images: dir.File,
+		Lazy: true, Full: &capture.FullDump{Pages: &lazyImages{dir: p.Images}},
+	}
+	d.Options.ClosedTCP = !connections
+	d.Options.QuietTCP = connections
+	d.Options.CarryConnections = !p.Host.CRIUConnections
+	d.Options.CarryTasks = d.Options.CarryConnections && !p.Host.CRIUTasks
+	p.hasConnections = connections
 	m.Point = true
 	m.Options.ClosedTCP = true // the connections move on, so only a special restore resumes them
-	hold, err := p.dump(ctx, req, frozen)
-	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
-		if !p.warnedOfFull {
-			p.Host.Log.Warn("lazy dump refused; CRIU reads all memory for each restore point", "workload", r.Spec.Name, "reason", err)
-		}
-		p.warnedOfFull = true
-		hold, err = p.dumpFull(ctx, req, frozen)
-	}
+
+	p.sink.out = p.sink.held // a frozen tree never waits for the link
+	hold, err := p.dump(ctx, d, p.With, frozen)
 	if p.filesOnly {
 		return hold, m, err
 	}
@@ -118,7 +175,7 @@ func (p *Points) Dump(
 		err = p.keepsNames(r, m)
 	}
 	if err == nil {
-		err = p.tracked.rest(r.Tree(), p.Images, p.held)
+		err = p.Capture.RestOfMemory(ctx, p.Images)
 	}
 	return hold, m, err
 }
@@ -142,7 +199,7 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 	if err := p.complete(ctx, dir, m, out); err != nil {
 		return err
 	}
-	m.Memory = p.tracked.sent.Parts()
+	m.Memory = p.sink.memory.Parts()
 	if !p.filesOnly {
 		kinds, _ := image.Kinds(p.Images) // its trial fails if they cannot be read, and its files are still of use
 		m.Contents.Shape = workerapi.ShapeOf(kinds)
@@ -150,12 +207,12 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 	if _, _, err := Seal(ctx, dir, *m); err != nil {
 		return err
 	}
-	if err := p.held.copyTo(out); err != nil {
+	if err := p.sink.held.copyTo(out); err != nil {
 		return err
 	}
-	p.held.shrink()
+	p.sink.held.shrink()
 	if err = p.sent.Send(out, p.Images); err == nil {
-		err = p.tracked.trim(p.Images, out)
+		err = p.sink.trim(p.Images, out)
 	}
 	return errors.Join(err, os.RemoveAll(p.Images))
 }
@@ -171,7 +228,7 @@ func (p *Points) keepsNames(r records.Record, m Manifest) error {
 	for _, v := range r.Spec.Volumes {
 		copied = append(copied, v.Inside)
 	}
-	for _, t := range p.sender.Tmpfs() {
+	for _, t := range p.Capture.Mounts() {
 		copied = append(copied, t.Inside)
 	}
 	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.HostShm }) {

@@ -43,7 +43,7 @@ const (
 )
 
 // askManager brings the tree's setup up to date. The tree runs meanwhile.
-func (c *capture) askManager(ctx context.Context) error {
+func (c *saver) askManager(ctx context.Context) error {
 	if c.Attached != nil { // so that complete has little to do while a checkpoint's tree is held
 		if _, err := c.Attached(ctx); err != nil {
 			return err
@@ -72,7 +72,7 @@ func (c *capture) askManager(ctx context.Context) error {
 }
 
 // describePaths finds out by which links the tree reaches its volumes, and who else can reach them.
-func (c *capture) describePaths(ctx context.Context) (err error) {
+func (c *saver) describePaths(ctx context.Context) (err error) {
 	r := c.Record
 	user := resources.VolumeUser{Spec: r.Spec, Pids: r.Pids(), Unit: r.Service.UnitName(), Owners: volumes.NewIDs()}
 	if saved := c.whole.setup.Container; saved != nil {
@@ -89,7 +89,7 @@ func (c *capture) describePaths(ctx context.Context) (err error) {
 }
 
 // describeFirewall adds to a manifest who can reach the tree.
-func (c *capture) describeFirewall(ctx context.Context, m *Manifest) (err error) {
+func (c *saver) describeFirewall(ctx context.Context, m *Manifest) (err error) {
 	if c.Firewall == nil {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (c *capture) describeFirewall(ctx context.Context, m *Manifest) (err error)
 }
 
 // beforeDump returns the options for a dump of the tree, whose current record is r.
-func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
+func (c *saver) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !r.Spec.IsContainer() {
 		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
 		options.External = driver.MergeExternal(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
@@ -111,7 +111,7 @@ func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Op
 }
 
 // complete sends the image or the programs that the images in dir need, and adds them and the setup to m.
-func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writer) error {
+func (c *saver) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writer) error {
 	if c.Attached != nil { // after the freeze, so that no code is older than the data
 		var err error
 		if m.Attached, err = c.Attached(ctx); err != nil {

@@ -43,7 +43,7 @@ func (p *pieces) Write(b []byte) (int, error) {
 }
 
 // sendImage sends the image of the tree's container, unless it has done so before.
-func (c *capture) sendImage(ctx context.Context, out io.Writer) error {
+func (c *saver) sendImage(ctx context.Context, out io.Writer) error {
 	if c.whole.image != nil {
 		return nil
 	}

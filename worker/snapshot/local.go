@@ -16,7 +16,7 @@ type storedLocal struct {
 }
 
 // sortLocal settles which local files the next passes have.
-func (c *capture) sortLocal(ctx context.Context) error {
+func (c *saver) sortLocal(ctx context.Context) error {
 	if c.Local == nil {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (c *capture) sortLocal(ctx context.Context) error {
 }
 
 // describeLocal adds the local files of the last pass to a manifest.
-func (c *capture) describeLocal(m *Manifest) error {
+func (c *saver) describeLocal(m *Manifest) error {
 	if c.Local == nil {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/worker/capture"
 	"drover/worker/files"
 	"drover/worker/files/mirror"
 	"drover/worker/files/volumes"
@@ -33,20 +34,14 @@ const (
 // SendFiles writes a running tree's files to out, for StageFiles. It does not pause the tree, so the copy is of one instant only
 // if a pass is over before the next write. ports are the TCP ports on which the tree listens.
 func SendFiles(ctx context.Context, s Subject, ports []int, out io.Writer) error {
-	c := newCapture(s)
-	defer c.sender.Close()
+	c := &saver{Subject: s}
+	c.Capture = capture.New(c.captureSubject(), rehearsalSink{out})
+	defer c.close()
 	if err := errors.Join(c.describePaths(ctx), c.sortLocal(ctx)); err != nil {
 		return err
 	}
-	for n, isLast := 1, c.Local == nil && len(c.list()) == 0; !isLast; n++ {
-		begun := time.Now()
-		if _, err := out.Write([]byte{passFollows}); err != nil {
-			return err
-		}
-		if err := c.sendFiles(ctx, mirror.PassOptions{Last: true}, out); err != nil {
-			return err
-		}
-		isLast = n == mostRounds || n >= leastRounds && time.Since(begun) < shortRound
+	if err := c.Capture.Rounds(ctx, &rehearsalRounds{}); err != nil {
+		return err
 	}
 	r := c.Record
 	m := Manifest{
@@ -65,6 +60,31 @@ func SendFiles(ctx context.Context, s Subject, ports []int, out io.Writer) error
 		return err
 	}
 	return json.NewEncoder(out).Encode(m)
+}
+
+// rehearsalSink is where the capture of SendFiles goes.
+type rehearsalSink struct{ out io.Writer }
+
+func (k rehearsalSink) Files(_ context.Context, dirs files.List, write func(io.Writer) error) error {
+	if len(dirs) == 0 {
+		return nil
+	}
+	if _, err := k.out.Write([]byte{passFollows}); err != nil {
+		return err
+	}
+	return write(k.out)
+}
+
+// rehearsalRounds is its capture.Schedule, which ends with a short round.
+type rehearsalRounds struct{ made int }
+
+func (*rehearsalRounds) BeforeRound(context.Context) (capture.RoundOptions, error) {
+	return capture.RoundOptions{Files: capture.AllFilesAsLast}, nil
+}
+
+func (s *rehearsalRounds) AfterRound(_ context.Context, r capture.Round) (again bool, _ error) {
+	s.made++
+	return s.made < minRounds || s.made < maxRounds && r.Took >= shortRound, nil
 }
 
 // staged marks the manifest of StageFiles.

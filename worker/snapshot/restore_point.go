@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -80,10 +81,11 @@ func (p *pointImages) assemble(ctx context.Context) error {
 
 // omitsPages reports whether the images leave any page of a process to a filler.
 func omitsPages(images string) (omits bool, err error) {
-	err = eachLazy(images, func(s image.Space, _ image.Entry) error {
-		omits = omits || s.Kind == image.Process
-		return nil
-	})
+	all, err := pageRanges(images)
+	for s, entries := range all {
+		isOmitted := func(e image.Entry) bool { return e.Flags&image.PEPresent == 0 && e.Flags&image.PELazy != 0 }
+		omits = omits || s.Kind == image.Process && slices.ContainsFunc(entries, isOmitted)
+	}
 	return omits, err
 }
 

@@ -37,7 +37,7 @@ func (s *spool) reset() { s.size = 0 }
 // shrink frees the memory that a similar restore point would not need. Keeping the rest saves zeroing it during the
 // next freeze.
 func (s *spool) shrink() {
-	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*mostHeld))) // a failure only wastes memory
+	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*maxHeld))) // a failure only wastes memory
 }
 
 // copyTo writes the spool's content to out.
