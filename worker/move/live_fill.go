@@ -26,7 +26,7 @@ type fillMonitor struct {
 // start starts the filler ahead of the freeze. It returns nil if this host cannot use one; memory then goes through
 // CRIU's images. lean says that the tree and the store do not both fit in memory.
 func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bool) (*fillIndex, error) {
-	switch err := fm.t.reservation.Fills(ctx); {
+	switch err := fm.t.reservation.Filler().Possible(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
 		fm.t.log.Info("cannot use a filler; restoring memory from CRIU's image files", "reason", err)
 		return nil, nil
@@ -45,7 +45,7 @@ func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bo
 	if files.Pages = pages; spilled != nil {
 		files.Spilled, files.Seals = spilled.Files()
 	}
-	if m.letGo, err = fm.t.reservation.Fill(ctx, files, m.eager); err != nil {
+	if m.letGo, err = fm.t.reservation.Filler().Start(ctx, fm.t.reservation.Cgroup(), files, m.eager); err != nil {
 		m.file.Close()
 		return nil, errs.New(errs.KindOf(err), "prepare to fill in the memory: %w", err)
 	}
@@ -54,7 +54,10 @@ func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bo
 
 // resume finds out, after a worker restart, whether a filler is still at work.
 func (fm *fillMonitor) resume() {
-	filling, err := fm.poll()
+	filling, err := fm.t.reservation.Filler().Filling()
+	if err == nil {
+		fm.set(filling)
+	}
 	fm.pending = !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
 	if fm.pending && err != nil {
 		fm.set(keeper.Filling{All: 1}) // counts as unfinished until watch corrects it
@@ -68,42 +71,20 @@ func (fm *fillMonitor) set(f keeper.Filling) {
 	fm.progress = f
 }
 
-// Intervals for polling the filler while the tree is held and while it runs.
-const (
-	pollHeld    = time.Millisecond
-	pollRunning = 50 * time.Millisecond
-)
-
-// await waits until the held tree's memory allows a release: all of it is in place, or the filler has confirmed
-// that it has every page.
+// await waits until the held tree's memory allows a release, and reports whether all of it is in place. The deadline of the
+// cut-over ends the wait for a filler that hangs.
 func (fm *fillMonitor) await(ctx context.Context, m *fillIndex) (filled bool, err error) {
 	begun := time.Now()
-	for {
-		f, err := fm.poll()
-		switch {
-		case err != nil && fillerGone(err):
-			return false, errs.New(errs.KindOf(err), "fill the memory of %s on %s: %w", fm.t.req.Spec.Name, fm.t.host.cfg.Host, err)
-		case f.Over:
-			fm.t.log.Info("memory filled in", "bytes", f.All, "waited", time.Since(begun))
-			fm.t.host.noteFillRate(f.All, f.Took)
-			return true, nil
-		case f.All > 0 && !m.eager:
-			return false, nil
-		}
-		if !wait.Sleep(ctx, pollHeld) {
-			return false, ctx.Err()
-		}
+	f, err := fm.t.reservation.Filler().Vouched(ctx, m.eager, 0)
+	if err != nil {
+		return false, errs.Wrap(err, "fill the memory of %s on %s", fm.t.req.Spec.Name, fm.t.host.cfg.Host)
 	}
-}
-
-// poll reads the filler's progress and saves it for the session's state. After an error the previous value
-// stays.
-func (fm *fillMonitor) poll() (keeper.Filling, error) {
-	f, err := fm.t.reservation.Filling()
-	if err == nil {
-		fm.set(f)
+	fm.set(f)
+	if f.Over {
+		fm.t.log.Info("memory filled in", "bytes", f.All, "waited", time.Since(begun))
+		fm.t.host.noteFillRate(f.All, f.Took)
 	}
-	return f, err
+	return f.Over, nil
 }
 
 // inPlace returns the bytes filled in at the last poll.
@@ -113,44 +94,35 @@ func (fm *fillMonitor) inPlace() int64 {
 	return int64(fm.progress.Done)
 }
 
-// fillerGone reports whether an error from Filling is permanent.
-func fillerGone(err error) bool {
-	return errs.KindOf(err) == errs.Failed || errs.KindOf(err) == errs.NotFound
-}
-
 // watch polls the filler of a held or running tree until it finishes. If the filler fails before the verdict,
 // the session fails. If it fails later, the tree is killed, and that is a crash in probation.
 //
 // A stalled filler counts as failed. Otherwise the tree and the source would both wait for it forever.
 func (fm *fillMonitor) watch(ctx context.Context, kill func(ctx context.Context, why error) (over bool)) {
-	var still restore.Stillness
-	for {
-		f, err := fm.poll()
-		if lasts := still.LookAt(f, time.Now()); err == nil && !f.Over && lasts >= fm.t.host.stillFor(restore.StillFor) {
-			err = errs.New(errs.Failed, "the filler stands still: no page filled in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
-		}
-		switch {
-		case err != nil && fillerGone(err):
-			if kill(ctx, err) {
-				return
-			}
-		case err != nil:
-			fm.t.log.Warn("cannot read the filler's progress", "error", err)
-		case f.Over:
-			fm.t.host.noteFillRate(f.All, f.Took)
-			fm.t.host.memory.Release(fm.t.req.Migration)
-			fm.t.publish("memory filled in", func(*workerapi.SessionState) {})
-			return
-		default:
-			fm.t.mu.Lock()
-			fm.t.refreshLocked(&fm.t.history.state.SessionState)
-			fm.t.history.writeProgress()
-			fm.t.mu.Unlock()
-		}
-		if !wait.Sleep(ctx, pollRunning) {
-			return
-		}
+	f, err := fm.t.reservation.Filler().Await(ctx, fm.report)
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		wait.Until(ctx, restore.PollRunning, func() bool { return kill(ctx, err) })
+	default:
+		fm.set(f)
+		fm.t.host.noteFillRate(f.All, f.Took)
+		fm.t.host.memory.Release(fm.t.req.Migration)
+		fm.t.publish("memory filled in", func(*workerapi.SessionState) {})
 	}
+}
+
+// report publishes the progress of a filler that has not finished. It fails if that has been the same for too long.
+func (fm *fillMonitor) report(f keeper.Filling, still time.Duration) error {
+	fm.set(f)
+	if still >= fm.t.host.stillFor(restore.StillFor) {
+		return errs.New(errs.Failed, "the filler stands still: no page filled in %s, after %d of %d MiB", still.Round(time.Second), f.Done>>20, f.All>>20)
+	}
+	fm.t.mu.Lock()
+	defer fm.t.mu.Unlock()
+	fm.t.refreshLocked(&fm.t.history.state.SessionState)
+	fm.t.history.writeProgress()
+	return nil
 }
 
 // fillIndex maps an incoming tree's private pages to their offsets in the store. The filler copies them from there into

@@ -105,7 +105,7 @@ func (p *probation) recordExit(code *int, signal int) {
 	p.t.log.Warn("released tree ended in probation", "signal", signal, "code", *cmp.Or(code, new(-1)))
 	var unfilled error
 	if p.fill.pending && signal == int(unix.SIGKILL) {
-		_, unfilled = p.t.reservation.Filling()
+		_, unfilled = p.t.reservation.Filler().Filling()
 	}
 	p.fill.set(keeper.Filling{Over: true}) // nobody waits for its memory any more
 	p.t.event("the service's main process has ended", func(st *rules.Session) {

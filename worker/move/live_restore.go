@@ -3,9 +3,7 @@ package move
 import (
 	"context"
 	"errors"
-	"maps"
 	"os"
-	"path/filepath"
 	"time"
 
 	"drover/engine"
@@ -13,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/worker/hooks"
-	"drover/worker/restore"
 )
 
 // restorer has CRIU restore the tree. It starts CRIU during copying, which keeps CRIU's start-up out of the pause.
@@ -95,57 +92,36 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		return errs.New(errs.Failed, "open images: %w", err)
 	}
 	defer dir.Close()
-	inherit, closeAll, err := openInherited(r.t.reservation.Inherit())
-	if err != nil {
-		return err
-	}
-	defer closeAll()
 	if err := wait.On(ctx, r.in.begun); err != nil {
 		return err
 	}
 	given := r.in.shared.Inherit()
-	maps.Copy(given, inherit)
 	closePidfd, err := r.set.passDescriptors(given)
 	if err != nil {
 		return err
 	}
 	defer closePidfd()
-	ctx = hooks.WithForecasts(ctx, r.in.forecasts)
-	options := r.t.reservation.Options()
+	ctx = hooks.WithTrace(hooks.WithForecasts(ctx, r.in.forecasts), &r.t.trace)
+	x := r.t.reservation.Restore()
+	options := x.Arrival.Options()
 	options.CarryTasks = !r.t.host.cfg.CRIUTasks
-	r.hold, err = r.t.reservation.Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
-		Images: dir, Options: options, FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
+	r.hold, err = x.Rebuild(ctx, engine.RestoreRequest{
+		Images: dir, Options: options, FinalState: r.t.final, Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			if err := wait.On(ctx, complete); err != nil {
 				return false, err
 			}
-			if r.lazyMemory = r.in.fill != nil && r.in.fill.pages > 0; r.lazyMemory {
-				err = r.in.fill.seal()
-			}
-			return r.lazyMemory, errors.Join(err, r.in.shared.Finish(r.t.reservation.Images()), image.MapReservations(r.t.reservation.Images()))
+			return r.completeImages()
 		},
 	})
-	if err != nil && ctx.Err() == nil && r.lazyMemory {
-		err = restore.WithFillerError(err, r.t.reservation.Filling)
-	}
 	return errs.Wrap(err, "restore %s on %s", r.t.req.Spec.Name, r.t.host.cfg.Host)
 }
 
-// openInherited opens namespace files by their keys.
-func openInherited(paths map[string]string) (files map[string]*os.File, closeAll func(), err error) {
-	files = map[string]*os.File{}
-	closeAll = func() {
-		for _, f := range files {
-			f.Close()
-		}
+// completeImages adds to the images what depends on all of them, and reports whether the filler supplies the memory.
+func (r *restorer) completeImages() (lazy bool, err error) {
+	r.lazyMemory = r.in.fill != nil && r.in.fill.pages > 0
+	if r.lazyMemory {
+		err = r.in.fill.seal()
 	}
-	for key, path := range paths {
-		f, err := os.Open(filepath.Clean(path))
-		if err != nil {
-			closeAll()
-			return nil, nil, errs.New(errs.Failed, "open namespace %s: %w", key, err)
-		}
-		files[key] = f
-	}
-	return files, closeAll, nil
+	return r.lazyMemory, errors.Join(err, r.in.shared.Finish(r.in.images), image.MapReservations(r.in.images))
 }

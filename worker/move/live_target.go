@@ -10,6 +10,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/hooks"
 	"drover/worker/move/rules"
+	"drover/worker/restore"
 )
 
 // liveTarget is the target's strategy in a live move. It receives memory, files and CRIU's images, restores the tree and
@@ -190,8 +191,8 @@ func (l *liveTarget) letRun(ctx context.Context) error {
 	if l.t.req.Spec.KeepsFiles() {
 		l.t.heldAt.Pass() // the verdict has usually taken longer
 	}
-	if _, err := l.restore.hold.Commit(ctx); err != nil {
-		return errs.Wrap(err, "release the service")
+	if err := restore.Release(ctx, l.restore.hold); err != nil {
+		return err
 	}
 	l.t.decided()
 	l.cache.settle(false)

@@ -89,7 +89,7 @@ func (s *source) finalRound(frozenAt time.Time, caughtUp []workerapi.Round) {
 func (s *source) watchSending(ctx context.Context) {
 	var still restore.Stillness
 	within := s.host.stillFor(sendsWithin)
-	for wait.Sleep(ctx, pollRunning) {
+	for wait.Sleep(ctx, restore.PollRunning) {
 		beats := uint64(0)
 		// The target acknowledges only every AckEvery bytes and at the end of the stream.
 		if now := s.out.Progress(); now.WaitingBytes >= transfer.AckEvery || now.WaitingBytes > 0 && s.pause.finishing.Load() {

@@ -38,8 +38,8 @@ const (
 	allStored barrier.Point = "stored"
 )
 
-// errOutOfStep breaks a barrier whose trees could not be frozen together, although each may get its point.
-var errOutOfStep = errors.New("the services could not be paused together")
+// ErrOutOfStep breaks a barrier whose trees could not be frozen together, although each may get its point.
+var ErrOutOfStep = errors.New("the services could not be paused together")
 
 // Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. If a tree
 // is late, or cannot be dumped at that moment, all resume and try again.
@@ -75,7 +75,7 @@ func NewBarrier(names []string) *Barrier {
 }
 
 // Party is one tree at a Barrier. A tree that is protected alone has a nil Party. It never waits, and has only the methods
-// Ready, Prepare, Rest, Failed, Fail, Whole and explain.
+// Ready, Prepare, Rest, Failed, Fail, Whole and Explain.
 //
 // An attempt consists of Poised, Frozen, Dumped and Copied. An error from these is an ErrMoment,
 // unless their context has ended. Once the barrier is broken they return at once, without an error.
@@ -230,7 +230,7 @@ func (p *Party) breakIfLate(err error) error {
 	if !errors.Is(err, errLate) {
 		return err
 	}
-	p.b.breakFor(nil, fmt.Errorf("%w: %w", errOutOfStep, err))
+	p.b.breakFor(nil, fmt.Errorf("%w: %w", ErrOutOfStep, err))
 	return nil
 }
 
@@ -244,7 +244,7 @@ func (p *Party) Failed(err error) {
 	case p.b.repeats(p.attempt) && p.member.Again(allDumped):
 		p.attempt++
 	default:
-		p.b.breakFor(p, fmt.Errorf("%w: %s: %w", errOutOfStep, p.name, err))
+		p.b.breakFor(p, fmt.Errorf("%w: %s: %w", ErrOutOfStep, p.name, err))
 	}
 }
 
@@ -269,7 +269,7 @@ func (b *Barrier) repeats(failed int) bool {
 	return true
 }
 
-// Whole signals that the tree's point is stored, and waits until all are. It fails with errAlone if they do not share an
+// Whole signals that the tree's point is stored, and waits until all are. It fails with ErrAlone if they do not share an
 // instant.
 func (p *Party) Whole(ctx context.Context) error {
 	if p == nil {
@@ -280,7 +280,7 @@ func (p *Party) Whole(ctx context.Context) error {
 		return nil
 	}
 	if !errors.Is(err, barrier.ErrLeft) {
-		return errors.Join(errAlone, err)
+		return errors.Join(ErrAlone, err)
 	}
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
@@ -294,9 +294,9 @@ func (p *Party) Fail(err error) {
 	}
 }
 
-// explain returns why the tree's point has failed with err. If that has broken the barrier, it is what Whole tells the
+// Explain returns why the tree's point has failed with err. If that has broken the barrier, it is what Whole tells the
 // others, so that all report one fault in the same words.
-func (p *Party) explain(err error) error {
+func (p *Party) Explain(err error) error {
 	if p == nil {
 		return err
 	}
@@ -315,7 +315,7 @@ func (b *Barrier) breakFor(culprit *Party, cause error) {
 		return
 	}
 	b.culprit = culprit
-	b.cause = fmt.Errorf("%w: %w", errAlone, cause)
+	b.cause = fmt.Errorf("%w: %w", ErrAlone, cause)
 	for _, p := range b.parties {
 		p.member.Leave()
 	}

@@ -170,7 +170,7 @@ func TestTreesGiveUpOnOneThatIsAlwaysLate(t *testing.T) {
 		late := mostStill + time.Second
 		web, db := &tree{name: "web"}, &tree{name: "db", freezes: each(late, late, late, late)}
 		meet(t, web, db)
-		if !errors.Is(web.err, errOutOfStep) || !errors.Is(db.err, errOutOfStep) || web.instant.Equal(db.instant) {
+		if !errors.Is(web.err, ErrOutOfStep) || !errors.Is(db.err, ErrOutOfStep) || web.instant.Equal(db.instant) {
 			t.Errorf("web has a point of %s (%v), db of %s (%v)", web.instant, web.err, db.instant, db.err)
 		}
 		if web.longest != mostStill || web.paused != mostLost {

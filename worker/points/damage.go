@@ -152,7 +152,7 @@ func (f *follower) promote(n int) error {
 	s.mu.Unlock()
 	switch {
 	case apart:
-		return errApart
+		return ErrApart
 	case n > 0:
 		done, err := f.rebase()
 		if err != nil {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -18,14 +17,6 @@ import (
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
-
-// Taker takes the points of one tree, one after the other.
-type Taker interface {
-	// Take writes to out the changes from the previous point to a new one, or everything on the first call. After an
-	// error the Taker is unusable. with synchronises the point with those of other trees.
-	Take(ctx context.Context, out io.Writer, with *Party) (Taken, error)
-	Close()
-}
 
 // ErrOver means that the workload no longer runs on this host, so no more points are taken.
 var ErrOver = errors.New("it does not run here any more")
@@ -63,7 +54,7 @@ type Guard struct {
 	ctx     context.Context // ends with Close
 	end     context.CancelFunc
 	tasks   sync.WaitGroup
-	numbers numbers
+	numbers Numbers
 
 	mu  sync.Mutex
 	all map[string]*guarded
@@ -92,13 +83,10 @@ type guarded struct {
 	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
 	waiting <-chan struct{}
 
-	hands sync.Mutex    // is held while a point is taken; guards what follows
-	taker Taker         // nil before the first point, and after one that failed
-	base  time.Time     // the instant of the last point
-	slow  bool          // it went over a slow link
-	retry time.Duration // from the last point to the next if that one failed, else 0
-	// resting are hosts that get no points until then.
-	resting map[string]time.Time
+	hands  sync.Mutex // is held while a point is taken; guards what follows
+	taker  Taker      // nil before the first point, and after one that failed
+	sender Sender
+	retry  time.Duration // from the last point to the next if that one failed, else 0
 }
 
 // restAfterPause is the least time for which no point starts after Suspend. A point would fail during the migration.
@@ -106,7 +94,7 @@ const restAfterPause = 5 * time.Second
 
 // NewGuard makes a guard that protects nothing yet.
 func NewGuard(cfg GuardConfig) *Guard {
-	g := &Guard{cfg: cfg, all: map[string]*guarded{}, running: map[*guarded]bool{}, suspended: map[string]int{}, numbers: numbers{path: cfg.Numbers}}
+	g := &Guard{cfg: cfg, all: map[string]*guarded{}, running: map[*guarded]bool{}, suspended: map[string]int{}, numbers: Numbers{Path: cfg.Numbers}}
 	g.ctx, g.end = context.WithCancel(context.Background())
 	return g
 }
@@ -128,6 +116,10 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if w == nil {
 		w = &guarded{name: name, ended: make(chan struct{}), changed: make(chan struct{}, 1), exited: make(chan struct{}, 1)}
 		w.ctx, w.end = context.WithCancel(g.ctx)
+		w.sender = Sender{
+			SenderConfig: SenderConfig{Host: g.cfg.Host, Dial: g.cfg.Dial, Numbers: &g.numbers, Log: g.cfg.Log},
+			Workload:     name, OnHost: func(host string, err error) { g.noteHost(w, host, err) },
+		}
 		g.all[name], g.running[w] = w, true
 		g.tasks.Go(func() {
 			defer close(w.ended)

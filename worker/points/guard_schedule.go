@@ -58,11 +58,11 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	order, first := w.order, w.taker == nil
 	g.mu.Unlock()
 	taken, sent, err := g.point(ctx, w, order, with)
-	covered := err == nil && taken.hold(order) != 0
+	covered := err == nil && taken.Hold(order) != 0
 	if covered {
 		taken.Output.Release()
 	}
-	apart, alone := errors.Is(err, errApart), errors.Is(err, errAlone)
+	apart, alone := errors.Is(err, ErrApart), errors.Is(err, ErrAlone)
 	if err != nil && !apart {
 		with.Fail(g.whyNone(w, begun, err))
 	}
@@ -73,7 +73,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = schedule.Later(begun.Add(w.retry), time.Now().Add(time.Second))
-	case errors.Is(err, errOutOfStep): // the point does not count, and no other member asks for a retry
+	case errors.Is(err, ErrOutOfStep): // the point does not count, and no other member asks for a retry
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = schedule.Earlier(next, time.Now().Add(w.retry))
 	default:
@@ -110,7 +110,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		if w.said.Late == "" {
 			g.cfg.Log.Warn("no restore point could be taken; it is tried again", "workload", w.name, "error", err)
 		}
-		w.said.Late, w.said.Missed = with.explain(err).Error(), w.said.Missed+1
+		w.said.Late, w.said.Missed = with.Explain(err).Error(), w.said.Missed+1
 	}
 	return next
 }
@@ -120,5 +120,6 @@ func (w *guarded) letGo() {
 	if w.taker != nil {
 		w.taker.Close()
 	}
-	w.taker, w.base = nil, time.Time{}
+	w.taker = nil
+	w.sender.StartOver()
 }

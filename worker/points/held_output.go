@@ -14,8 +14,8 @@ type HeldOutput struct {
 	Waiting <-chan struct{} // has a token when later packets wait
 }
 
-// hold returns the Point.Hold of a point that was taken under an order.
-func (t Taken) hold(order workerapi.Protection) uint64 {
+// Hold returns the Point.Hold of a point that was taken under an order.
+func (t Taken) Hold(order workerapi.Protection) uint64 {
 	if t.Output == nil {
 		return 0
 	}

@@ -63,7 +63,7 @@ func TestPointsAfterAStepOfTheClockOutliveAPowerCut(t *testing.T) {
 func TestNumbersRiseAcrossWorkersAndWithoutTheirFile(t *testing.T) {
 	path, last := filepath.Join(t.TempDir(), "number"), uint64(0)
 	for range 3 {
-		n := numbers{path: path}
+		n := Numbers{Path: path}
 		for range 2 {
 			next, err := n.next(0)
 			if err != nil || next <= last {
@@ -72,7 +72,7 @@ func TestNumbersRiseAcrossWorkersAndWithoutTheirFile(t *testing.T) {
 			last = next
 		}
 	}
-	n := numbers{path: filepath.Join(path, "not a directory")}
+	n := Numbers{Path: filepath.Join(path, "not a directory")}
 	if next, err := n.next(last); next <= last || err == nil {
 		t.Errorf("%d follows the stored %d: %v", next, last, err)
 	}

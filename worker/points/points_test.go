@@ -206,7 +206,7 @@ func TestOnlyWhatTheCertificateAllowsIsKept(t *testing.T) {
 		here, there := net.Pipe()
 		served := make(chan error, 1)
 		go func() { served <- b.store("beta").Receive(t.Context(), sent, there); there.Close() }()
-		if _, err := offerTo(t.Context(), "beta", here, o); err == nil || errors.Is(err, errAll) {
+		if _, err := offerTo(t.Context(), "beta", here, o); err == nil || errors.Is(err, ErrNeedsAll) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if err := <-served; err == nil {

@@ -27,7 +27,7 @@ func (s *Store) Receive(ctx context.Context, sent pki.Transfer, conn net.Conn) e
 		return err
 	}
 	err := s.receive(ctx, sent, o, conn)
-	if err == nil || errors.Is(err, errAll) {
+	if err == nil || errors.Is(err, ErrNeedsAll) {
 		return nil
 	}
 	err = errs.New(errs.KindOf(err), "keep a restore point of %s: %w", o.Workload, err).WithNext("%s", errs.NextOf(err))
@@ -84,7 +84,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 		k.follower.wake() // there may be some by now
 		return noRoom
 	case !follows:
-		return errors.Join(errAll, say(conn, answer{All: true}))
+		return errors.Join(ErrNeedsAll, say(conn, answer{All: true}))
 	default:
 		if err = say(conn, k.ready()); err == nil {
 			p, err = k.appendChanges(o, key, in)

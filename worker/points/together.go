@@ -1,7 +1,6 @@
 package points
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,8 +15,8 @@ import (
 var (
 	errMoved       = errors.New("the service is being moved")
 	errUnprotected = errors.New("no more points of it are taken")
-	// errAlone says that the workloads that should share the instant of a point do not.
-	errAlone = errors.New("not all services have a point of that instant")
+	// ErrAlone says that the workloads that should share the instant of a point do not.
+	ErrAlone = errors.New("not all services have a point of that instant")
 )
 
 // retryForOthers is how long a workload waits before it checks again for the others that must be in the same restore
@@ -94,17 +93,6 @@ func names(w *guarded) []string {
 	all := append([]string{w.name}, w.order.With...)
 	slices.Sort(all)
 	return all
-}
-
-// share waits until the others' points are whole, too, and tells the hosts that have w's what came of it.
-func share(ctx context.Context, all []*sending, with *Party) error {
-	err := with.Whole(ctx)
-	for _, s := range all {
-		if s.err == nil {
-			_ = say(s.conn, verdict{Shared: err == nil}) // a host that misses it keeps the previous point too
-		}
-	}
-	return err
 }
 
 // whyNone says for others why there is no point of w.

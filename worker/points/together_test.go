@@ -51,9 +51,9 @@ type failing struct {
 }
 
 func (f failing) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
-	if *f.fail = f.next(); errors.Is(*f.fail, errOutOfStep) { // it is only late
+	if *f.fail = f.next(); errors.Is(*f.fail, ErrOutOfStep) { // it is only late
 		*f.fail = nil
-		with.b.breakFor(nil, errOutOfStep)
+		with.b.breakFor(nil, ErrOutOfStep)
 	}
 	return f.model.Take(ctx, out, with)
 }
@@ -180,7 +180,7 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 
 func TestAGroupWithALateMemberDoesNotWaitForItsNextTurn(t *testing.T) {
 	g := newGroup(newBed(t, "beta", "gamma"), hostsOf)
-	g.every, g.fails["web"] = time.Hour, errOutOfStep
+	g.every, g.fails["web"] = time.Hour, ErrOutOfStep
 	g.protect("db", "web")
 	g.shared("db", "web")
 }

@@ -230,9 +230,6 @@ type sending struct {
 	started  time.Time          // for last
 }
 
-// errAll says that a host does not have the point that changes are to.
-var errAll = errors.New("the point before is not there")
-
 // errHave says that a host has a point already that was to be moved there.
 var errHave = errors.New("the point is there already")
 
@@ -257,7 +254,7 @@ func (s *sending) heard() error {
 	}
 	s.number = a.Number
 	if a.All {
-		return errAll
+		return ErrNeedsAll
 	}
 	if a.Have {
 		return errHave

@@ -1,12 +1,12 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
 	"time"
 
-	"drover/engine"
 	"drover/engine/filler"
 	"drover/internal/errs"
 	"drover/internal/wait"
@@ -16,12 +16,15 @@ import (
 
 // Filler is the process that puts a lazily restored tree's memory in place. An earlier worker may have started it.
 type Filler struct {
+	// Failure returns the error of a filler whose report has gone with its tree, or nil. It may be nil itself.
+	Failure func() error
+
 	h    *resources.Host
 	name string
 }
 
 // FillerOf returns that of a workload. It need not exist.
-func FillerOf(h *resources.Host, name string) Filler { return Filler{h, name} }
+func FillerOf(h *resources.Host, name string) Filler { return Filler{h: h, name: name} }
 
 // Possible fails with errs.Unavailable if this host cannot restore a tree without its memory.
 func (s Filler) Possible(ctx context.Context) error {
@@ -32,14 +35,21 @@ func (s Filler) Possible(ctx context.Context) error {
 	return err
 }
 
-// Start starts it for the workload's images, as *service.Reservation.Fill does.
+// Start starts a filler that waits for a lazy restore from the workload's images. The caller keeps ownership of memory; the
+// filler reads it when the restore starts, and then runs until every page is in place, even if this process dies. Call letGo
+// once the restore is held or abandoned. eager fills everything before the release (filler.Config.Eager).
 func (s Filler) Start(ctx context.Context, cgroup string, memory filler.Files, eager bool) (letGo func(), err error) {
 	return s.h.Keeper(s.name).StartFiller(ctx, s.h.Images(s.name), cgroup, memory, eager)
 }
 
-// Filling returns its progress, as *service.Reservation.Filling does.
+// Filling returns its progress. errs.Failed means that it has exited early: a released tree is dead or must be killed.
+// errs.NotFound means that there is no filler. After any other error its state is unknown.
 func (s Filler) Filling() (keeper.Filling, error) {
-	return s.h.Keeper(s.name).Filling()
+	f, err := s.h.Keeper(s.name).Filling()
+	if err != nil && errs.KindOf(err) == errs.NotFound && s.Failure != nil {
+		err = cmp.Or(s.Failure(), err)
+	}
+	return f, err
 }
 
 // Intervals for polling the filler while the tree is held and while it runs.
@@ -48,60 +58,51 @@ const (
 	PollRunning = 50 * time.Millisecond
 )
 
-// Vouched waits until the filler confirms that it has every page, so that the tree may run.
-func (s Filler) Vouched(ctx context.Context) error {
-	return s.Await(ctx, pollHeld, func(f keeper.Filling, still time.Duration) (enough bool, err error) {
-		if still >= StillFor {
+// Vouched waits until a held tree may run: the filler has confirmed that it has every page, or with eager has put all in place.
+// It fails if the filler makes no progress for stallLimit, unless that is 0.
+func (s Filler) Vouched(ctx context.Context, eager bool, stallLimit time.Duration) (keeper.Filling, error) {
+	return s.poll(ctx, pollHeld, func(f keeper.Filling, still time.Duration) (enough bool, err error) {
+		if stallLimit > 0 && still >= stallLimit {
 			err = errs.New(errs.Failed, "%s", StandsStill(f, still))
 		}
-		return f.All > 0, err
+		return f.All > 0 && !eager, err
 	})
 }
 
-// hearsWithin is how long the engine may take to receive the filler's confirmation.
-const hearsWithin = 10 * time.Second
-
-// CommitVouched releases a tree after the filler's confirmation. The engine may receive that later than the worker, and
-// until then refuses harmlessly with errs.Conflict, so this retries.
-func CommitVouched(ctx context.Context, hold engine.Hold) error {
-	for begun := time.Now(); ; {
-		_, err := hold.Commit(ctx)
-		err = errs.Wrap(err, "apply the final state")
-		if err == nil || errs.KindOf(err) != errs.Conflict || time.Since(begun) > hearsWithin {
-			return err
+// Await waits until the filler has finished or failed, or check returns an error. check, which may be nil, gets the progress
+// and how long that has been the same.
+func (s Filler) Await(ctx context.Context, check func(f keeper.Filling, still time.Duration) error) (keeper.Filling, error) {
+	return s.poll(ctx, PollRunning, func(f keeper.Filling, still time.Duration) (enough bool, err error) {
+		if check == nil {
+			return false, nil
 		}
-		if !wait.Sleep(ctx, pollHeld) {
-			return err
-		}
-	}
+		return false, check(f, still)
+	})
 }
 
-// Await polls the filler until it finishes or fails, or check returns true or an error. check gets the time since
-// the last progress.
-func (s Filler) Await(ctx context.Context, every time.Duration, check func(f keeper.Filling, still time.Duration) (enough bool, err error)) error {
+// poll reads the progress until the filler has finished or failed, or check returns true or an error.
+func (s Filler) poll(
+	ctx context.Context, every time.Duration, check func(f keeper.Filling, still time.Duration) (enough bool, err error),
+) (keeper.Filling, error) {
 	var still Stillness
 	for {
 		f, err := s.Filling()
-		if kind := errs.KindOf(err); err != nil && (kind == errs.Failed || kind == errs.NotFound) {
-			return err
-		}
-		if err == nil && f.Over {
-			return nil
-		}
-		if err == nil {
+		switch {
+		case err == nil && f.Over:
+			return f, nil
+		case err == nil:
 			if enough, err := check(f, still.LookAt(f, time.Now())); enough || err != nil {
-				return err
+				return f, err
 			}
+		case errs.KindOf(err) == errs.Failed, errs.KindOf(err) == errs.NotFound:
+			return f, err
+		default:
+			s.h.Log.Warn("cannot read the filler's progress", "workload", s.name, "error", err)
 		}
 		if !wait.Sleep(ctx, every) {
-			return ctx.Err()
+			return f, ctx.Err()
 		}
 	}
-}
-
-// Filled waits until the filler has finished or failed.
-func (s Filler) Filled(ctx context.Context) error {
-	return s.Await(ctx, PollRunning, func(keeper.Filling, time.Duration) (bool, error) { return false, nil })
 }
 
 // StandsStill describes a filler that makes no progress.

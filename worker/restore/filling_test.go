@@ -18,7 +18,7 @@ func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
 		errs.New(errs.Failed, "the filler failed: %w", engine.ErrAbandoned): false,
 		errs.New(errs.Failed, "the filler failed: the index is torn"):       true,
 	} {
-		got := WithFillerError(broken, func() (keeper.Filling, error) { return keeper.Filling{}, filler })
+		got := withFillerError(broken, func() (keeper.Filling, error) { return keeper.Filling{}, filler })
 		if !errors.Is(got, broken) || strings.Contains(got.Error(), "filler") != quoted {
 			t.Errorf("with %v: %v", filler, got)
 		}
@@ -27,7 +27,7 @@ func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
 
 func TestAFailedRestoreHasTheCodeOfItsFiller(t *testing.T) {
 	damaged := errs.New(errs.Failed, "a block is torn").WithCode(errs.PointDamaged)
-	if got := WithFillerError(errors.New("broken pipe"), func() (keeper.Filling, error) { return keeper.Filling{}, damaged }); !errs.Has(got, errs.PointDamaged) {
+	if got := withFillerError(errors.New("broken pipe"), func() (keeper.Filling, error) { return keeper.Filling{}, damaged }); !errs.Has(got, errs.PointDamaged) {
 		t.Errorf("%v has the codes %v", got, errs.CodesOf(got))
 	}
 }

@@ -54,7 +54,7 @@ func (h *Host) PointsOf(ctx context.Context, name string) (points.Taker, error) 
 		return nil, err
 	}
 	// No tracker can attach while a lazy restore is still filling in the tree's memory.
-	_ = restore.FillerOf(h.here, name).Filled(ctx) // it fails if there is no filler
+	_, _ = restore.FillerOf(h.here, name).Await(ctx, nil) // it fails if there is no filler
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 // to go back to, and the filler continues when the restore point's disk responds.
 func (svc *Service) watchFilling() {
 	reported := false
-	err := restore.FillerOf(svc.host.here, svc.Name).Await(svc.host.ctx, restore.PollRunning, func(f keeper.Filling, still time.Duration) (bool, error) {
+	_, err := svc.filler().Await(svc.host.ctx, func(f keeper.Filling, still time.Duration) error {
 		switch stalled := still >= restore.StillFor; {
 		case stalled && !reported:
 			what := restore.StandsStill(f, still)
@@ -23,10 +23,10 @@ func (svc *Service) watchFilling() {
 		case !stalled && reported:
 			svc.SetTrouble("")
 		default:
-			return false, nil
+			return nil
 		}
 		reported = !reported
-		return false, nil
+		return nil
 	})
 	if reported {
 		svc.SetTrouble("")
@@ -39,5 +39,8 @@ func (svc *Service) watchFilling() {
 // Filled waits until a restored workload's filler has finished or failed. Until then its restore point must not
 // change.
 func (h *Host) Filled(name string) {
-	_ = restore.FillerOf(h.here, name).Filled(h.ctx) // the keeper kills the tree if the filler fails
+	_, _ = restore.FillerOf(h.here, name).Await(h.ctx, nil) // the keeper kills the tree if the filler fails
 }
+
+// filler returns the filler of the service's latest tree. It need not exist.
+func (svc *Service) filler() restore.Filler { return restore.FillerOf(svc.host.here, svc.Name) }

@@ -421,16 +421,11 @@ func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
 	if err := os.CopyFS(shell.Images(), os.DirFS(movedImages)); err != nil {
 		return 0, err
 	}
-	req := engine.RestoreRequest{Options: shell.Options(), Cgroup: shell.Cgroup(), FinalState: s.Final, Inherit: map[string]*os.File{}}
+	req := engine.RestoreRequest{Options: shell.arrival.Options(), FinalState: s.Final}
 	if req.Images, err = os.Open(shell.Images()); err != nil {
 		return 0, err
 	}
-	for key, path := range shell.Inherit() {
-		if req.Inherit[key], err = os.Open(path); err != nil {
-			return 0, err
-		}
-	}
-	hold, err := shell.Engine().Restore(ctx, req)
+	hold, err := shell.Restore().Rebuild(ctx, req)
 	if err != nil {
 		return 0, err
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/filler"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
@@ -196,25 +195,30 @@ func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*Reser
 	return s, nil
 }
 
-func (s *Reservation) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *Reservation) Options() engine.Options { return s.arrival.Options() }
-func (s *Reservation) Hold() engine.Hold       { return s.hold }
-func (s *Reservation) Images() string          { return s.svc.host.here.Images(s.svc.Name) }
+// Cgroup returns the path of the tree's cgroup.
+func (s *Reservation) Cgroup() string { return s.rec.Place.Cgroup }
+
+// Images returns this move's directory of images, which is on a tmpfs and private to root.
+func (s *Reservation) Images() string { return s.svc.host.here.Images(s.svc.Name) }
+
+// Hold returns the hold that the keeper has from before this worker started, or nil.
+func (s *Reservation) Hold() engine.Hold { return s.hold }
+
+// Restore returns what rebuilds the tree in the reservation.
+func (s *Reservation) Restore() restore.Restore {
+	return restore.Restore{Host: s.svc.host.here, Record: s.rec, Keeper: s.client, Arrival: s.arrival}
+}
+
+// Filler returns the tree's filler, which need not exist.
+func (s *Reservation) Filler() restore.Filler {
+	f := s.svc.filler()
+	f.Failure = func() error { return *cmp.Or(s.svc.unfilled.Load(), new(error)) }
+	return f
+}
 
 // NetNS returns the path of the tree's network namespace, or "".
 func (s *Reservation) NetNS() string {
 	return s.svc.host.driver(s.rec.Spec).Inspector.NetNS(s.svc.host.here, s.rec)
-}
-
-func (s *Reservation) Engine() engine.Engine {
-	return driver.RestoreEngine(s.svc.host.here, s.rec, s.arrival, s.client, nil)
-}
-
-func (s *Reservation) Inherit() map[string]string {
-	if path := s.svc.host.here.Address(s.rec.Spec).NetNS(); path != "" {
-		return map[string]string{driver.NetKey: path}
-	}
-	return nil
 }
 
 // Kill kills the tree, held or not, and waits until no process is left. Its files stay. Idempotent.
@@ -339,30 +343,6 @@ func (s *Reservation) Discard(ctx context.Context) error {
 	}
 	_ = s.svc.host.local.Conclude(ctx) // its check repeats that, and reports an error
 	return nil
-}
-
-// Fills checks that this host can fill in memory after a lazy restore (engine.RestoreRequest.Lazy). If it cannot,
-// an errs.Unavailable gives the reason.
-func (s *Reservation) Fills(ctx context.Context) error {
-	return restore.FillerOf(s.svc.host.here, s.svc.Name).Possible(ctx)
-}
-
-// Fill starts a filler that waits for a lazy restore from Images. The caller keeps ownership of memory; the filler
-// reads it when the restore starts, and then runs until every page is in place, even if this process dies. Call
-// letGo once the restore is held or abandoned. eager fills everything before the release (filler.Config.Eager).
-func (s *Reservation) Fill(ctx context.Context, memory filler.Files, eager bool) (letGo func(), err error) {
-	return restore.FillerOf(s.svc.host.here, s.svc.Name).Start(ctx, s.Cgroup(), memory, eager)
-}
-
-// Filling returns the filler's progress, even if an earlier worker started it. errs.Failed means that it exited
-// early: a released tree is dead or must be killed. errs.NotFound means that there is no filler. After any other
-// error its state is unknown.
-func (s *Reservation) Filling() (keeper.Filling, error) {
-	f, err := restore.FillerOf(s.svc.host.here, s.svc.Name).Filling()
-	if earlier := s.svc.unfilled.Load(); earlier != nil && errs.KindOf(err) == errs.NotFound {
-		err = *earlier
-	}
-	return f, err
 }
 
 // Keep hands a tree that was a service on its source to this host's service manager, in the background. It is

@@ -40,7 +40,7 @@ func (svc *Service) letRun(ctx context.Context, r records.Record) error {
 	if err != nil || hold == nil {
 		return err
 	}
-	if err := restore.CommitVouched(ctx, hold); err != nil {
+	if err := restore.Release(ctx, hold); err != nil {
 		return err
 	}
 	return errors.Join(k.Forget(ctx), snapshot.Reach(ctx, svc.host.here, r))

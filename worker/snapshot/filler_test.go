@@ -28,11 +28,11 @@ func (h *unsureHold) Commit(context.Context) (engine.Stats, error) {
 func TestATreeRunsOnceItsEngineHasHeardThatItsMemoryIsVouchedFor(t *testing.T) {
 	late := errs.New(errs.Conflict, "nobody vouches for the tree's memory yet")
 	h := &unsureHold{refuses: 3, with: late}
-	if err := restore.CommitVouched(t.Context(), h); err != nil || h.asked != 4 {
+	if err := restore.Release(t.Context(), h); err != nil || h.asked != 4 {
 		t.Errorf("asked %d times, it says %v", h.asked, err)
 	}
 	h = &unsureHold{refuses: 3, with: engine.ErrLost}
-	if err := restore.CommitVouched(t.Context(), h); !errors.Is(err, engine.ErrLost) || h.asked != 1 {
+	if err := restore.Release(t.Context(), h); !errors.Is(err, engine.ErrLost) || h.asked != 1 {
 		t.Errorf("asked %d times of a hold that is lost, it says %v", h.asked, err)
 	}
 }

@@ -84,9 +84,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 			return err
 		}
 	}
-	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Cgroup: r.Place.Cgroup, Trial: x.From.names != nil}
+	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Trial: x.From.names != nil}
 	if point != nil {
-		if err := point.open(ctx, req.Cgroup); err != nil {
+		if err := point.open(ctx, r.Place.Cgroup); err != nil {
 			return workerapi.Unrestorable(err)
 		}
 		req.Images, req.Lazy = point.dir, point.lazily
@@ -105,7 +105,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	}
 	u.Add(hold.Abort)
 	if req.Lazy {
-		if err := restore.FillerOf(h, r.Spec.Name).Vouched(ctx); err != nil {
+		if _, err := restore.FillerOf(h, r.Spec.Name).Vouched(ctx, false, restore.StillFor); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	}
 	ctx, cancel := wait.WithGrace(ctx, finishWithin)
 	defer cancel()
-	if err := restore.CommitVouched(ctx, hold); err != nil {
+	if err := restore.Release(ctx, hold); err != nil {
 		return err
 	}
 	s, err := k.State(ctx)
@@ -201,7 +201,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
 func (x Restoration) rebuild(ctx context.Context, r *records.Record, k keeper.Keeper, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
-	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a hook may add to it
+	req.Options = arrival.Options()
 	if x.Host.Drill && r.Spec.Traits().Sandboxed {
 		layers, err := x.Host.Cover(ctx, k, r.Spec, driver.VolumeKey)
 		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
@@ -209,25 +209,14 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k keeper.Ke
 		}
 		req.Options.External = append(req.Options.External, layers...)
 	}
-	if path := x.Host.Address(r.Spec).NetNS(); path != "" {
-		ns, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer ns.Close()
-		req.Inherit[driver.NetKey] = ns
-	}
 	if len(x.Manifest.Copies) == 0 { // the volumes stay as they are, so they are not checked
 		unchecked := *r
 		unchecked.Place.Volumes = nil
 		arrival = x.Driver.Target.Arrive(x.Host, unchecked)
 	}
 	var missed []string
-	hold, err := driver.RestoreEngine(x.Host, *r, arrival, k, &missed).Restore(ctx, req)
+	hold, err := restore.Restore{Host: x.Host, Record: *r, Keeper: k, Arrival: arrival, Missed: &missed}.Rebuild(ctx, req)
 	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), missed)
-	if err != nil && req.Lazy {
-		err = restore.WithFillerError(err, restore.FillerOf(x.Host, r.Spec.Name).Filling)
-	}
 	return hold, err
 }
 
