@@ -38,6 +38,9 @@ const (
 	allStored barrier.Point = "stored"
 )
 
+// ErrAlone says that the workloads that should share the instant of a point do not.
+var ErrAlone = errors.New("not all services have a point of that instant")
+
 // ErrOutOfStep breaks a barrier whose trees could not be frozen together, although each may get its point.
 var ErrOutOfStep = errors.New("the services could not be paused together")
 

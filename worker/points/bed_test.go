@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +35,7 @@ type model struct {
 	images []string
 	n      *int
 	fail   *error // ends the next point half way
+	closed *atomic.Int32
 }
 
 func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
@@ -42,7 +45,7 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 	now := time.Now()
 	if with != nil {
 		var err error
-		if now, err = (&tree{}).freeze(ctx, with); err != nil {
+		if now, err = freezeWith(ctx, with); err != nil {
 			return Taken{}, err
 		}
 	}
@@ -80,17 +83,28 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 	return Taken{Time: now, Pause: time.Millisecond}, err
 }
 
-func (m *model) Close() {}
+func (m *model) Close() { m.closed.Add(1) }
+
+// freezeWith passes the barriers of one attempt, and returns the instant of the point.
+func freezeWith(ctx context.Context, with *Party) (time.Time, error) {
+	if err := cmp.Or(with.Poised(ctx), with.Frozen(ctx, time.Now()), with.Dumped(ctx)); err != nil {
+		return time.Time{}, err
+	}
+	return with.Copied(ctx)
+}
 
 // bed is a guard with a protected model, and hosts that keep its points.
 type bed struct {
 	t      *testing.T
-	guard  *Guard
+	guard  Schedule
+	cfg    ScheduleConfig // the guard uses its present functions
+	pauses pauses
 	mu     sync.Mutex
 	stores map[string]*Store
 	fail   error
 	taken  int
-	begun  int // takers
+	begun  int          // takers
+	closed atomic.Int32 // takers
 	key    keyring.Secret
 	volume string // the model's
 	about  string
@@ -105,11 +119,11 @@ func newBed(t *testing.T, hosts ...string) *bed {
 		b.open(h, filepath.Join(t.TempDir(), h), log)
 	}
 	b.volume = t.TempDir()
-	b.guard = NewGuard(GuardConfig{
-		Host: "alpha", Log: log,
+	b.cfg = ScheduleConfig{
+		Log: log,
 		Taker: func(context.Context, string) (Taker, error) {
 			b.begun++
-			return &model{t: t, dir: b.volume, about: b.about, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail}, nil
+			return &model{t: t, dir: b.volume, about: b.about, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail, closed: &b.closed}, nil
 		},
 		Dial: func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
 			here, there := net.Pipe()
@@ -120,6 +134,13 @@ func newBed(t *testing.T, hosts ...string) *bed {
 				}
 			})
 			return here, nil
+		},
+	}
+	b.guard = NewSchedule(ScheduleConfig{
+		Log:   log,
+		Taker: func(ctx context.Context, name string) (Taker, error) { return b.cfg.Taker(ctx, name) },
+		Dial: func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
+			return b.pauses.dial(func() (net.Conn, error) { return b.cfg.Dial(ctx, to, sent) })
 		},
 	})
 	t.Cleanup(func() { b.guard.Close(); b.serving.Wait() })
@@ -173,13 +194,7 @@ func (b *bed) next() time.Time {
 // between calls f between two points, when all hosts are idle.
 func (b *bed) between(f func()) {
 	b.t.Helper()
-	b.guard.mu.Lock()
-	w := b.guard.all["db"]
-	b.guard.mu.Unlock()
-	if w != nil {
-		w.hands.Lock()
-		defer w.hands.Unlock()
-	}
+	defer b.pauses.begin(b.t)()
 	for host := range b.stores {
 		b.idle(host)
 	}
@@ -189,13 +204,8 @@ func (b *bed) between(f func()) {
 // unprotect ends the taking of points without cutting one short.
 func (b *bed) unprotect() {
 	b.t.Helper()
-	b.between(func() {
-		b.guard.mu.Lock()
-		defer b.guard.mu.Unlock()
-		if w := b.guard.all["db"]; w != nil {
-			w.rests = time.Now().Add(time.Hour)
-		}
-	})
+	b.between(func() { b.pauses.refuses.Store(true) })
+	defer b.pauses.refuses.Store(false)
 	if err := b.guard.Unprotect(b.t.Context(), "db"); err != nil {
 		b.t.Fatal(err)
 	}

@@ -77,8 +77,8 @@ func BenchmarkCadence(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer s.Close()
-	g := NewGuard(GuardConfig{
-		Host: "alpha", Log: log,
+	g := NewSchedule(ScheduleConfig{
+		Log: log,
 		Taker: func(context.Context, string) (Taker, error) {
 			return &writer{memory: NewMemory(), random: rand.New(rand.NewPCG(1, 2))}, nil
 		},

@@ -313,5 +313,5 @@ func TestEveryDrawnDamageIsFoundAndNoneIsRestored(t *testing.T) {
 // idle waits until a store has done what it does in the background.
 func idle(t *testing.T, s *Store) {
 	t.Helper()
-	(&bed{t: t, stores: map[string]*Store{"": s}, guard: NewGuard(GuardConfig{})}).idle("")
+	(&bed{t: t, stores: map[string]*Store{"": s}, guard: NewSchedule(ScheduleConfig{})}).idle("")
 }

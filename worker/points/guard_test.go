@@ -2,6 +2,7 @@ package points
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"strings"
@@ -10,7 +11,6 @@ import (
 
 	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
-	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 
@@ -19,7 +19,7 @@ func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
 	begun := make(chan struct{}, 1)
 	guard := NewGuard(GuardConfig{
 		Host: "alpha", Log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Taker: func(context.Context, string) (Taker, error) { return &model{}, nil },
+		Taker: func(context.Context, string) (Taker, error) { return nil, errors.New("no host has taken the offer") },
 		Dial: func(ctx context.Context, _ workerapi.PointHost, _ pki.Transfer) (net.Conn, error) {
 			begun <- struct{}{}
 			<-ctx.Done()
@@ -35,24 +35,4 @@ func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
 	if err := guard.Unprotect(t.Context(), "db"); err != nil || logged.Len() > 0 {
 		t.Errorf("it ends with %v, and warns:\n%s", err, &logged)
 	}
-}
-
-func TestTheTakerOfAnEndedTreeIsFreedAndTheOrderStays(t *testing.T) {
-	b := newBed(t, "beta")
-	b.protect(time.Hour, retention.Rule{}, "beta")
-	b.until("the first point", func() bool { return !b.guard.Status("db").Newest.IsZero() })
-	first := b.guard.Status("db").Newest
-
-	b.guard.TreeEnded("db")
-	b.guard.mu.Lock()
-	w := b.guard.all["db"]
-	b.guard.mu.Unlock()
-	b.until("the taker is freed", func() bool {
-		w.hands.Lock()
-		defer w.hands.Unlock()
-		return w.taker == nil
-	})
-
-	b.guard.Hurry("db")
-	b.until("a point of the next tree", func() bool { return b.guard.Status("db").Newest.After(first) })
 }

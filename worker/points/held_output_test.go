@@ -28,12 +28,12 @@ func (h holding) Take(ctx context.Context, out io.Writer, with *Party) (Taken, e
 
 func TestOutputIsReleasedOnlyWhenAllHostsHaveItsPoint(t *testing.T) {
 	b := newBed(t, "beta")
-	plain, waiting, released := b.guard.cfg, make(chan struct{}), make(chan time.Time, 100)
-	b.guard.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
+	plain, waiting, released := b.cfg, make(chan struct{}), make(chan time.Time, 100)
+	b.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
 		taker, err := plain.Taker(ctx, name)
 		return holding{taker, waiting, released}, err
 	}
-	b.guard.cfg.Dial = func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
+	b.cfg.Dial = func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
 		if to.Host == "gamma" {
 			return nil, errors.New("it is dead")
 		}

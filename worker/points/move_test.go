@@ -29,12 +29,12 @@ func TestOppositeMovesLoseNoPoint(t *testing.T) {
 	b.next()
 	want := b.read(b.quiet("beta").Points("db")[0])
 	move := func(from, to string) MoveConfig {
-		return MoveConfig{Host: from, Epoch: 4, To: workerapi.PointHost{Peer: workerapi.Peer{Host: to}}, Key: b.key, Dial: b.guard.cfg.Dial}
+		return MoveConfig{Host: from, Epoch: 4, To: workerapi.PointHost{Peer: workerapi.Peer{Host: to}}, Key: b.key, Dial: b.cfg.Dial}
 	}
 	var back error
 	there := move("beta", "gamma")
 	there.Dial = func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
-		conn, err := b.guard.cfg.Dial(ctx, to, sent)
+		conn, err := b.cfg.Dial(ctx, to, sent)
 		return watchedConn{conn, sync.OnceFunc(func() { back = b.store("gamma").Move(ctx, "db", move("gamma", "beta")) })}, err
 	}
 	if err := b.store("beta").Move(t.Context(), "db", there); err != nil || errs.KindOf(back) != errs.Conflict {

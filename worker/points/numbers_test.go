@@ -38,8 +38,8 @@ func (b *bed) powerCut(host string) *Store {
 func TestPointsAfterAStepOfTheClockOutliveAPowerCut(t *testing.T) {
 	b := newBed(t, "beta")
 	var back, taken atomic.Int64
-	taker := b.guard.cfg.Taker
-	b.guard.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
+	taker := b.cfg.Taker
+	b.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
 		inner, err := taker(ctx, name)
 		return stepped{inner, &back, &taken}, err
 	}

@@ -78,7 +78,7 @@ func TestAPackedPointThatIsHandedOverIsUnpackedOnce(t *testing.T) {
 func TestPackedPointsMovePacked(t *testing.T) {
 	b := newBed(t, "beta", "gamma", "delta")
 	said := b.history()
-	move := MoveConfig{Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Dial: b.guard.cfg.Dial, Copy: true}
+	move := MoveConfig{Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Dial: b.cfg.Dial, Copy: true}
 	for range 2 {
 		if err := b.store("beta").Move(t.Context(), "db", move); err != nil { // without the key
 			t.Fatal(err)

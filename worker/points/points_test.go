@@ -57,10 +57,10 @@ func TestAPointThatIsCutShortLeavesTheOneBefore(t *testing.T) {
 	b := newBed(t, "beta")
 	b.protect(100*time.Millisecond, nil, "beta")
 	b.next()
-	b.guard.all["db"].hands.Lock()
+	resume := b.pauses.begin(t)
 	before := b.taken
 	b.fail = errors.New("the tree has a cramp")
-	b.guard.all["db"].hands.Unlock()
+	resume()
 	b.until("a failure", func() bool { return strings.Contains(b.guard.Status("db").Late, "cramp") })
 	all := b.store("beta").Points("db")
 	if len(all) == 0 || b.read(all[0]) != fmt.Sprint("point ", before) {
@@ -86,7 +86,7 @@ func TestAHostThatHasLostItsPointsGetsAll(t *testing.T) {
 
 func TestAPointThatFailsIsTakenAgainSoon(t *testing.T) {
 	b := newBed(t, "beta")
-	b.fail = errCramp
+	b.fail = errors.New("the tree has a cramp")
 	b.protect(time.Hour, nil, "beta")
 	b.until("beta has a point", func() bool { return len(b.store("beta").Points("db")) > 0 })
 }
@@ -261,7 +261,7 @@ func TestPointsMoveToAnotherHost(t *testing.T) {
 		if calls++; calls == 2 {
 			return nil, errors.New("the link is cut")
 		}
-		return b.guard.cfg.Dial(ctx, to, sent)
+		return b.cfg.Dial(ctx, to, sent)
 	}}
 	if err := b.store("beta").Move(t.Context(), "db", move); err == nil || !strings.Contains(err.Error(), "the link is cut") {
 		t.Errorf("the first time: %v", err)

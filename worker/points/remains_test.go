@@ -33,7 +33,7 @@ func TestPacksOfAnInterruptedCopyDoNotStay(t *testing.T) {
 		return b.store("beta").Move(t.Context(), "db", MoveConfig{
 			Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: host}}, Copy: true,
 			Dial: func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error) {
-				conn, err := b.guard.cfg.Dial(ctx, to, t)
+				conn, err := b.cfg.Dial(ctx, to, t)
 				return cutConn{conn, func() bool {
 					packs, _ := filepath.Glob(filepath.Join(b.store(host).dir, "db", repositoryDir, "*", "packs", "*"))
 					return cut && len(packs) > 0

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/pki"
+	"drover/testenv/testwait"
 	workerapi "drover/worker/api"
 )
 
@@ -67,8 +68,7 @@ func TestAMoveWaitsForThePointOfAnOrderThatHasJustEnded(t *testing.T) {
 		g.Suspend("db")
 		suspended <- ended.Load()
 	}()
-	b := &bed{t: t, guard: g}
-	b.until("Suspend has found the point", func() bool {
+	testwait.Until(t, "Suspend has found the point", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		for w := range g.running {

@@ -15,8 +15,6 @@ import (
 var (
 	errMoved       = errors.New("the service is being moved")
 	errUnprotected = errors.New("no more points of it are taken")
-	// ErrAlone says that the workloads that should share the instant of a point do not.
-	ErrAlone = errors.New("not all services have a point of that instant")
 )
 
 // retryForOthers is how long a workload waits before it checks again for the others that must be in the same restore

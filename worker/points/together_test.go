@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +18,6 @@ import (
 // together is a guard whose workloads' points are of one instant. Those of each are kept by a host of their own.
 type together struct {
 	*bed
-	guard *Guard
 	every time.Duration
 	to    map[string]string // the host that keeps a workload's points
 
@@ -29,9 +27,8 @@ type together struct {
 
 func newGroup(b *bed, to map[string]string) *together {
 	g := &together{bed: b, every: 100 * time.Millisecond, to: to, fails: map[string]error{}}
-	cfg := b.guard.cfg
-	cfg.Taker = func(_ context.Context, name string) (Taker, error) {
-		m := &model{t: b.t, dir: b.t.TempDir(), files: mirror.NewSource(), memory: NewMemory(), n: new(int), fail: new(error)}
+	b.cfg.Taker = func(_ context.Context, name string) (Taker, error) {
+		m := &model{t: b.t, dir: b.t.TempDir(), files: mirror.NewSource(), memory: NewMemory(), n: new(int), fail: new(error), closed: &b.closed}
 		return failing{m, func() error {
 			g.mu.Lock()
 			defer g.mu.Unlock()
@@ -39,8 +36,6 @@ func newGroup(b *bed, to map[string]string) *together {
 			return g.fails[name]
 		}}, nil
 	}
-	g.guard = NewGuard(cfg)
-	b.t.Cleanup(g.guard.Close)
 	return g
 }
 
@@ -53,7 +48,7 @@ type failing struct {
 func (f failing) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
 	if *f.fail = f.next(); errors.Is(*f.fail, ErrOutOfStep) { // it is only late
 		*f.fail = nil
-		with.b.breakFor(nil, ErrOutOfStep)
+		with.Fail(ErrOutOfStep)
 	}
 	return f.model.Take(ctx, out, with)
 }
@@ -83,13 +78,7 @@ func (g *together) shared(names ...string) time.Time {
 
 // common returns the newest instant of which all workloads have a point.
 func (g *together) common() (newest time.Time) {
-	g.guard.mu.Lock()
-	all := slices.Collect(maps.Values(g.guard.all))
-	g.guard.mu.Unlock()
-	for _, w := range all { // no point is taken meanwhile
-		w.hands.Lock()
-		defer w.hands.Unlock()
-	}
+	defer g.pauses.begin(g.t)()
 	for name, host := range g.to {
 		done, err := g.store(host).of(name).take(g.t.Context()) // the host has heard whether the last one is shared
 		if err != nil {
@@ -141,7 +130,7 @@ func TestAPointThatOneOfAGroupMissesReplacesNone(t *testing.T) {
 	before := g.shared("db", "web", "cache")
 	for range 3 {
 		g.mu.Lock()
-		g.fails["db"] = errCramp
+		g.fails["db"] = errors.New("the tree has a cramp")
 		g.mu.Unlock()
 		g.until("web says why, as db does", func() bool {
 			why := g.guard.Status("web").Late
@@ -166,7 +155,7 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 		g.shared("db", "web", "cache")
 		if n%3 == 0 {
 			g.mu.Lock()
-			g.fails["web"] = errCramp
+			g.fails["web"] = errors.New("the tree has a cramp")
 			g.mu.Unlock()
 		}
 		time.Sleep(time.Duration(draws.Int64N(int64(250 * time.Millisecond)))) //nolint:forbidigo // any instant will do

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/internal/model/migration"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 
@@ -25,13 +26,13 @@ func (d dated) Take(ctx context.Context, out io.Writer, with *Party) (Taken, err
 // treeTakes has the tree that was started then take points, and returns its last one.
 func (b *bed) treeTakes(started time.Time, epoch migration.Epoch) workerapi.Point {
 	b.t.Helper()
-	plain := b.guard.cfg.Taker
-	b.guard.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
+	plain := b.cfg.Taker
+	b.cfg.Taker = func(ctx context.Context, name string) (Taker, error) {
 		t, err := plain(ctx, name)
 		return dated{t, started}, err
 	}
 	b.protectAt(epoch, 3)
-	b.guard.cfg.Taker = plain
+	b.cfg.Taker = plain
 	return b.store("beta").Points("db")[0]
 }
 
@@ -74,7 +75,7 @@ func TestAnUpgradeDoesNotLookLikeACrashNorHideOne(t *testing.T) {
 }
 
 func TestACrashLoopGivesUpItsBriefestTreesWhenRoomIsShort(t *testing.T) {
-	s, err := OpenStore(t.TempDir(), newBed(t).guard.cfg.Log)
+	s, err := OpenStore(t.TempDir(), newBed(t).cfg.Log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,4 +114,17 @@ func TestTheLastPointOfATreeIsStillKnownToBeDamaged(t *testing.T) {
 	if all := b.store("beta").Points("db"); len(all) != 2 || all[0].Damage != "" || all[1].Damage != "bits" {
 		t.Errorf("it lists %+v", all)
 	}
+}
+
+func TestTheTakerOfAnEndedTreeIsFreedAndTheOrderStays(t *testing.T) {
+	b := newBed(t, "beta")
+	b.protect(time.Hour, retention.Rule{}, "beta")
+	b.until("the first point", func() bool { return !b.guard.Status("db").Newest.IsZero() })
+	first := b.guard.Status("db").Newest
+
+	b.guard.TreeEnded("db")
+	b.until("the taker is freed", func() bool { return b.closed.Load() == 1 })
+
+	b.guard.Hurry("db")
+	b.until("a point of the next tree", func() bool { return b.guard.Status("db").Newest.After(first) })
 }

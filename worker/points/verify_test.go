@@ -96,7 +96,7 @@ func TestAnUnreadablePointKeepsNoOtherFromMoving(t *testing.T) {
 		t.Fatalf("beta has %+v", before)
 	}
 	to := workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}
-	if err := s.Move(t.Context(), "db", MoveConfig{Host: "beta", Epoch: 4, To: to, Dial: b.guard.cfg.Dial}); err == nil {
+	if err := s.Move(t.Context(), "db", MoveConfig{Host: "beta", Epoch: 4, To: to, Dial: b.cfg.Dial}); err == nil {
 		t.Error("the move does not report the point that it has left")
 	}
 	if came, left := b.store("gamma").Points("db"), s.Points("db"); len(came) != len(intact) || len(left) != len(before) {
@@ -179,7 +179,7 @@ func TestDamagedPointsAreRepairedFromAnotherHost(t *testing.T) {
 	}
 	err := b.store("gamma").Move(t.Context(), "db", MoveConfig{
 		Host: "gamma", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "beta"}}, Key: b.key, Copy: true,
-		Dial: b.guard.cfg.Dial,
+		Dial: b.cfg.Dial,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -298,7 +298,7 @@ func TestACopyOfAllPointsFailsWithoutTheNewest(t *testing.T) {
 	}
 	err := s.Move(t.Context(), "db", MoveConfig{
 		Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Key: b.key, Copy: true,
-		Dial: b.guard.cfg.Dial,
+		Dial: b.cfg.Dial,
 	})
 	if workerapi.DamageIn(err) == "" {
 		t.Errorf("it says %v, and gamma has %+v", err, b.store("gamma").Points("db"))
