@@ -41,7 +41,7 @@ type Agent struct {
 
 	cfg          Config
 	log          *slog.Logger
-	workloads    *service.Host
+	services     *service.Host
 	doctor       doctor.Doctor
 	engine       *prober
 	pool         *link.Pool
@@ -53,7 +53,7 @@ type Agent struct {
 	generation   *generation.Gate
 	past         []journal.Record
 	guard        *points.Guard // takes restore points of local trees
-	kept         *points.Store // stores other hosts' restore points
+	pointStore   *points.Store // stores other hosts' restore points
 	backups      backupStore
 	images       func() error // releases the image directory
 	nice         *pace.Nice   // lowers the worker's priority while it copies
@@ -149,7 +149,7 @@ func (a *Agent) wire() {
 	a.coordinators = a.reach(a.pool)
 	a.certs = &linkserver.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	moves := move.Config{
-		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Services: a.workloads, Journal: a.journal, Images: a.imagesDir(),
+		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Services: a.services, Journal: a.journal, Images: a.imagesDir(),
 		Dial: a.dial, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 		Tracker: a.tracker, MemoryFree: a.memoryFree, MemoryLimit: a.cfg.MemoryLimit, Log: a.log,
 		Stores: move.Stores{
@@ -157,8 +157,8 @@ func (a *Agent) wire() {
 		},
 	}
 	if a.ownsMachine() {
-		moves.Attached = a.workloads.Attached()
-		moves.SameClients = a.workloads.Access().SameClients
+		moves.Attached = a.services.Attached()
+		moves.SameClients = a.services.Access().SameClients
 	}
 	a.Registry = move.New(moves)
 }
@@ -185,7 +185,7 @@ func (a *Agent) reach(pool *link.Pool) *Coordinators {
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
 	defer a.renewLeases(ctx)() // first, because leases expire however long the recovery takes
-	defer a.workloads.KeepNetwork(ctx)()
+	defer a.services.KeepNetwork(ctx)()
 	defer a.hostCommands.Close()
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
@@ -223,11 +223,11 @@ func (a *Agent) release() error {
 	if a.guard != nil {
 		a.guard.Close()
 	}
-	if a.kept != nil {
-		a.kept.Close()
+	if a.pointStore != nil {
+		a.pointStore.Close()
 	}
-	if a.workloads != nil {
-		a.workloads.Close()
+	if a.services != nil {
+		a.services.Close()
 	}
 	if a.engine != nil {
 		a.engine.end()

@@ -9,23 +9,23 @@ import (
 )
 
 func (s apiServer) CheckOffsite(ctx context.Context, name, target string) error {
-	return s.kept.CheckOffsite(ctx, name, target)
+	return s.pointStore.CheckOffsite(ctx, name, target)
 }
 
 func (s apiServer) OffsitePoints(ctx context.Context, name, target string) ([]workerapi.OffsitePoint, error) {
-	return s.kept.OffsitePoints(ctx, name, target)
+	return s.pointStore.OffsitePoints(ctx, name, target)
 }
 
 func (s apiServer) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) error {
-	return s.kept.FetchPoint(ctx, name, from, progress)
+	return s.pointStore.FetchPoint(ctx, name, from, progress)
 }
 
 func (s apiServer) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
-	return s.kept.VerifyOffsite(ctx, name, at, progress)
+	return s.pointStore.VerifyOffsite(ctx, name, at, progress)
 }
 
 func (s apiServer) PointFiles(ctx context.Context, name string, from workerapi.PointRef, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
-	point, release, err := s.kept.Content(ctx, name, from)
+	point, release, err := s.pointStore.Content(ctx, name, from)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 		return workerapi.SessionState{}, errs.New(errs.KindOf(err), "open migration %s: %w", req.Migration, err)
 	}
 	if req.Role == migration.Source {
-		if req.DryRun && a.workloads.HoldsOutput(req.Spec.Name) { // the cluster's record would not show that its output is no longer held
+		if req.DryRun && a.services.HoldsOutput(req.Spec.Name) { // the cluster's record would not show that its output is no longer held
 			return workerapi.SessionState{}, errs.New(errs.Refused,
 				"a dry run would interrupt the restore points that the output of %s waits for", req.Spec.Name).
 				WithNext("drover doctor %s --to %s checks it without copying", req.Spec.Name, req.Target.Host)
@@ -41,5 +41,5 @@ func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migratio
 
 // Cede implements workerapi.Worker.
 func (a *Agent) Cede(ctx context.Context, name string) error {
-	return a.workloads.Relinquish(ctx, name)
+	return a.services.Relinquish(ctx, name)
 }

@@ -20,17 +20,17 @@ import (
 // the number of wrapped (encrypted) keys for each workload.
 func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, keys int) (out workerapi.Survey, err error) {
 	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
-	out.Points = slices.DeleteFunc(a.kept.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })
+	out.Points = slices.DeleteFunc(a.pointStore.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })
 	out.Routes = a.router.Known()
 	if a.ownsMachine() {
-		out.Decisions = a.workloads.Local().Decisions()
+		out.Decisions = a.services.Local().Decisions()
 	}
 	out.Sources, out.Wrapped = map[string]string{}, map[string][]recoverykey.Wrapped{}
 	for _, k := range out.Points {
-		if all := a.kept.Points(k.Workload); len(all) > 0 {
+		if all := a.pointStore.Points(k.Workload); len(all) > 0 {
 			out.Sources[k.Workload] = all[0].Source
 		}
-		all := a.kept.WrappedKeys(k.Workload)
+		all := a.pointStore.WrappedKeys(k.Workload)
 		out.Wrapped[k.Workload] = all[:min(len(all), keys)]
 	}
 	if out.Parts, err = a.Survey(ctx); err == nil {
@@ -43,7 +43,7 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 		if wrapped := a.guard.WrappedKey(st.Name); len(wrapped) > 0 {
 			out.Taking[st.Name] = wrapped
 		}
-		if epoch := a.workloads.TreeEpoch(st.Name); epoch < st.Epoch {
+		if epoch := a.services.TreeEpoch(st.Name); epoch < st.Epoch {
 			out.TreeEpochs[st.Name] = epoch
 		}
 	}
@@ -64,7 +64,7 @@ func (a *Agent) Remains(ctx context.Context, name string) (out workerapi.Remains
 // PointSpec implements workerapi.Calls.
 func (a *Agent) PointSpec(ctx context.Context, name string, key keyring.Secret) (workload.Spec, error) {
 	var first error
-	for _, p := range a.kept.Points(name) {
+	for _, p := range a.pointStore.Points(name) {
 		spec, err := a.specOf(ctx, p, key)
 		if err == nil || ctx.Err() != nil {
 			return spec, err
@@ -78,7 +78,7 @@ func (a *Agent) PointSpec(ctx context.Context, name string, key keyring.Secret) 
 }
 
 func (a *Agent) specOf(ctx context.Context, p workerapi.Point, key keyring.Secret) (workload.Spec, error) {
-	at, release, err := a.kept.Use(p.Dir, key)
+	at, release, err := a.pointStore.Use(p.Dir, key)
 	if err != nil {
 		return workload.Spec{}, err
 	}

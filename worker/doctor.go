@@ -13,7 +13,7 @@ func (a *Agent) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 
 // Inspect implements workerapi.Worker. It waits until no restore point of the tree is being taken.
 func (a *Agent) Inspect(ctx context.Context, name string) (workerapi.Inventory, error) {
-	done, err := a.workloads.BetweenPoints(ctx, name)
+	done, err := a.services.BetweenPoints(ctx, name)
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}

@@ -70,14 +70,14 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		first, _, _ := strings.Cut(string(load), " ")
 		f.Load1, _ = strconv.ParseFloat(first, 64)
 	}
-	if f.SetAside, err = a.workloads.SetAside(); err != nil {
+	if f.SetAside, err = a.services.SetAside(); err != nil {
 		a.log.Warn("cannot list the directories that are set aside", "error", err)
 	}
-	f.OldData = a.workloads.OldData()
+	f.OldData = a.services.OldData()
 	if a.ownsMachine() {
-		f.DecisionsSum, f.Undecided = a.workloads.Local().Decisions().Sum(), a.workloads.Local().Undecided()
+		f.DecisionsSum, f.Undecided = a.services.Local().Decisions().Sum(), a.services.Local().Undecided()
 	}
-	f.Points, f.PointsFull = a.kept.Summary(), a.kept.Full()
+	f.Points, f.PointsFull = a.pointStore.Summary(), a.pointStore.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {
 		f.DiskFree = free
 	}

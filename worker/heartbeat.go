@@ -89,7 +89,7 @@ func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatRe
 func (a *Agent) superseded(ctx context.Context, name string, epoch migration.Epoch) {
 	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 	defer cancel()
-	if err := a.workloads.Superseded(ctx, name, epoch); err != nil {
+	if err := a.services.Superseded(ctx, name, epoch); err != nil {
 		a.log.Error("a tree lives here and on another host, and could not be fenced yet", "workload", name, "error", err)
 	}
 }

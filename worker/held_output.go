@@ -14,12 +14,12 @@ var errNotNewest = errors.New("it is no longer the newest")
 // argument resume is true. It returns the directory under which the point was listed.
 func (a *Agent) withPoint(name, path string, key keyring.Secret, f func(at string, resume bool) error) (dir string, release func(), err error) {
 	for range 3 { // the store may exchange its two copies between Resolve and With
-		dir, resume, err := a.kept.Resolve(name, path)
+		dir, resume, err := a.pointStore.Resolve(name, path)
 		if err != nil {
 			return "", nil, err
 		}
-		release, err := a.kept.With(dir, key, func(at string) error {
-			if resume && !a.kept.HasNewest(name, at) {
+		release, err := a.pointStore.With(dir, key, func(at string) error {
+			if resume && !a.pointStore.HasNewest(name, at) {
 				return errNotNewest
 			}
 			return f(at, resume)

@@ -33,7 +33,7 @@ func (a *Agent) openLeases() (err error) {
 	}
 	a.leases, err = leases.Open(leases.Config{
 		Dir: a.leaseDir(), Boot: a.boot.Kernel, Watchdog: a.cfg.Watchdog, Log: a.log, Drift: a.drift,
-		Tree: a.workloads.Brief, Fence: a.leaseFence, Ask: a.reach(a.pool).Leases, StartGuard: keeper.StartGuard,
+		Tree: a.services.Brief, Fence: a.leaseFence, Ask: a.reach(a.pool).Leases, StartGuard: keeper.StartGuard,
 		Dial: func(ctx context.Context, host, address string) (net.Conn, error) {
 			return a.pool.Open(ctx, address, pki.Worker(host).String(), promisesChannel)
 		},
@@ -44,7 +44,7 @@ func (a *Agent) openLeases() (err error) {
 // guarantees reports whether this host stores restore points of a workload, and none of a later tree than that of
 // epoch. Later trees that have sent it no point are the leader's to tell of; see leases.Guarantor.RevokeBefore.
 func (a *Agent) guarantees(name string, epoch migration.Epoch) bool {
-	stored := a.kept.Points(name)
+	stored := a.pointStore.Points(name)
 	return len(stored) > 0 && !slices.ContainsFunc(stored, func(p workerapi.Point) bool { return p.Epoch > epoch })
 }
 
@@ -83,7 +83,7 @@ func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
 		a.leases.Run(ctx)
 	}()
 	return func() {
-		a.workloads.OutlastLeased(ctx)
+		a.services.OutlastLeased(ctx)
 		cancel()
 		<-done
 	}
@@ -91,7 +91,7 @@ func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
 
 // leaseFence returns the fence for a tree's lease. It refuses one that would keep this worker from renewing the lease.
 func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
-	f, err := a.workloads.TimedFence(st)
+	f, err := a.services.TimedFence(st)
 	if err != nil || f.Link == "" {
 		return f, err
 	}
@@ -111,10 +111,10 @@ func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
 // endFenced kills a fenced tree of an older epoch, which would block a recovery on this host. The coordinators allow
 // only automatic recoveries to get this far.
 func (a *Agent) endFenced(ctx context.Context, name string, epoch migration.Epoch) error {
-	if st := a.workloads.Brief(name); st.State != workload.Fenced || st.Epoch >= epoch {
+	if st := a.services.Brief(name); st.State != workload.Fenced || st.Epoch >= epoch {
 		return nil
 	}
 	a.log.Warn("a fenced tree is ended: its workload is recovered here", "workload", name)
-	_, err := a.workloads.Stop(ctx, name, int(syscall.SIGKILL), time.Millisecond)
+	_, err := a.services.Stop(ctx, name, int(syscall.SIGKILL), time.Millisecond)
 	return err
 }

@@ -13,15 +13,15 @@ func (s apiServer) LocalState(ctx context.Context, q workerapi.LocalQuery) (work
 	if !s.ownsMachine() {
 		return workerapi.LocalState{}, errors.ErrUnsupported
 	}
-	items, err := s.workloads.Local().Items(ctx, q)
+	items, err := s.services.Local().Items(ctx, q)
 	if err != nil || len(q.Paths) > 0 {
 		return workerapi.LocalState{Host: s.cfg.Name, Items: items}, err
 	}
-	unitsAndJobs, err := s.workloads.Attached().LocalUnitsAndJobs(ctx)
+	unitsAndJobs, err := s.services.Attached().LocalUnitsAndJobs(ctx)
 	if err != nil {
 		return workerapi.LocalState{}, err
 	}
-	accounts, err := s.workloads.Attached().Accounts().Items(ctx)
+	accounts, err := s.services.Attached().Accounts().Items(ctx)
 	return workerapi.LocalState{Host: s.cfg.Name, Items: slices.Concat(items, unitsAndJobs, accounts, packages.Items(packages.ReadDatabase("")))}, err
 }
 
@@ -29,5 +29,5 @@ func (s apiServer) DecideLocal(ctx context.Context, d workerapi.LocalDecisions) 
 	if !s.ownsMachine() {
 		return errors.ErrUnsupported
 	}
-	return s.workloads.Local().Decide(ctx, d)
+	return s.services.Local().Decide(ctx, d)
 }

@@ -35,7 +35,7 @@ func (a *Agent) makeParts() error {
 	if err != nil {
 		return err
 	}
-	a.workloads = h
+	a.services = h
 	a.workloadCalls = h
 	a.doctor = doctor.Doctor{
 		Workloads: h.Workloads, Facts: a.knownHost, Digests: digests, Peers: &servers.Finder{}, RunDir: a.cfg.RunDir,

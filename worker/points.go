@@ -21,13 +21,13 @@ import (
 
 // openPoints opens the store for the restore points of other hosts.
 func (a *Agent) openPoints() (err error) {
-	if a.kept, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
+	if a.pointStore, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
 		return err
 	}
 	a.backups.Dir = filepath.Join(a.cfg.StateDir, "backups")
-	a.kept.Limit = a.cfg.PointsLimit
-	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
-	a.kept.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
+	a.pointStore.Limit = a.cfg.PointsLimit
+	a.pointStore.Host, a.pointStore.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
+	a.pointStore.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
 	return nil
 }
 
@@ -37,9 +37,9 @@ func (a *Agent) newGuard() *points.Guard {
 	return points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
-			return a.workloads.PointsOf(ctx, name)
+			return a.services.PointsOf(ctx, name)
 		},
-		Gone: func(name string) bool { return !a.workloads.Has(name) },
+		Gone: func(name string) bool { return !a.services.Has(name) },
 		Dial: a.dialPoints,
 	})
 }
@@ -51,11 +51,11 @@ func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Tr
 
 // Protect implements workerapi.Worker.
 func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
-	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
+	if err := a.services.HoldOutput(ctx, name, p.Hold != 0); err != nil {
 		return err
 	}
 	if a.guard.Status(name) == nil { // points of earlier trees may exist already
-		if err := a.workloads.Pin(ctx, name); err != nil {
+		if err := a.services.Pin(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -64,23 +64,25 @@ func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection
 
 // Unprotect implements workerapi.Worker.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
-	took := a.guard.Status(name) != nil || a.workloads.HoldsOutput(name) // only the latter outlasts a worker's restart
-	if err := a.workloads.HoldOutput(ctx, name, false); err != nil {
+	took := a.guard.Status(name) != nil || a.services.HoldsOutput(name) // only the latter outlasts a worker's restart
+	if err := a.services.HoldOutput(ctx, name, false); err != nil {
 		return err
 	}
 	if err := a.guard.Unprotect(ctx, name); err != nil || took { // its points are still kept, and can be recovered
 		return err
 	}
-	return a.workloads.Unprotected(ctx, name)
+	return a.services.Unprotected(ctx, name)
 }
 
 // Points implements workerapi.Worker.
 func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error) {
-	return a.kept.WithTrials(name, a.kept.Points(name)), nil
+	return a.pointStore.WithTrials(name, a.pointStore.Points(name)), nil
 }
 
 // DropPoints implements workerapi.Worker.
-func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
+func (a *Agent) DropPoints(ctx context.Context, name string) error {
+	return a.pointStore.Drop(ctx, name)
+}
 
 // atOnce is how long Holder waits for another machine to answer for the address. The probe that Holder starts goes on,
 // and the restore waits for its full result.
@@ -105,7 +107,7 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 // MovePoints implements workerapi.Worker.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
 	key := *cmp.Or(m.Key, new(keyring.Secret))
-	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
+	return a.pointStore.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
 }
 
 // Workloads implements workerapi.Worker.
@@ -129,7 +131,7 @@ func (a *Agent) Restore(
 		}
 		restore := a.workloadCalls.Restore
 		if resume {
-			restore = a.workloads.Resume
+			restore = a.services.Resume
 		}
 		st, err = restore(ctx, name, at, final, epoch, key)
 		return err
@@ -138,7 +140,7 @@ func (a *Agent) Restore(
 		return st, err
 	}
 	go func() { // the filler may still be reading the point
-		a.workloads.Filled(name)
+		a.services.Filled(name)
 		release()
 		a.suspectUnfilled(name, dir)
 	}()
@@ -149,13 +151,13 @@ func (a *Agent) Restore(
 // would never read.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	if req.Trial {
-		return a.kept.Try(ctx, name, req.Key, func(ctx context.Context, dir string) (workerapi.DrillReport, error) {
+		return a.pointStore.Try(ctx, name, req.Key, func(ctx context.Context, dir string) (workerapi.DrillReport, error) {
 			req.Dir = dir
-			return a.workloads.Drill(ctx, name, req)
+			return a.services.Drill(ctx, name, req)
 		})
 	}
 	listed := req.Dir
-	release, err := a.kept.With(listed, req.Key, func(at string) error {
+	release, err := a.pointStore.With(listed, req.Key, func(at string) error {
 		req.Dir = at
 		if key, err := points.KeyFor(at, req.Key); err == nil { // else the restore says what is wrong
 			return points.Check(ctx, at, key)
@@ -168,9 +170,9 @@ func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillReque
 	if err != nil {
 		return workerapi.DrillReport{}, err
 	}
-	report, err := a.workloads.Drill(ctx, name, req)
+	report, err := a.services.Drill(ctx, name, req)
 	if req.ThenRehearsed && err == nil && report.Error == "" {
-		a.kept.HandOver(listed, req.Dir, release)
+		a.pointStore.HandOver(listed, req.Dir, release)
 	} else {
 		release()
 	}

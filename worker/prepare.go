@@ -48,7 +48,7 @@ func (s apiServer) Needs(ctx context.Context, name string) (workerapi.Needs, err
 // sized returns those files that this host can send ahead, with their sizes.
 func (s apiServer) sized(ctx context.Context, files []workerapi.NeededFile) (all []workerapi.NeededFile, err error) {
 	for _, f := range files {
-		if f.Bytes, err = s.workloads.Local().SizeAhead(ctx, f.Path, f.Except); err == nil {
+		if f.Bytes, err = s.services.Local().SizeAhead(ctx, f.Path, f.Except); err == nil {
 			all = append(all, f)
 		} else if errs.KindOf(err) != errs.NotFound {
 			return nil, err
@@ -59,10 +59,10 @@ func (s apiServer) sized(ctx context.Context, files []workerapi.NeededFile) (all
 
 // newPreparation returns what prepares this host.
 func (a *Agent) newPreparation() *prepare.Target {
-	t := &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.workloads.Workloads, Log: a.log}
+	t := &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.services.Workloads, Log: a.log}
 	if a.ownsMachine() {
-		t.Accounts, t.OwnServices = a.workloads.Attached().Accounts(), a.workloads.Attached().OwnServices
-		t.Install = a.workloads.Local().ReceiveAhead
+		t.Accounts, t.OwnServices = a.services.Attached().Accounts(), a.services.Attached().OwnServices
+		t.Install = a.services.Local().ReceiveAhead
 	}
 	return t
 }
@@ -102,7 +102,7 @@ func (s apiServer) SendNeeded(ctx context.Context, file workerapi.NeededFile, se
 		return err
 	}
 	out := bufio.NewWriterSize(pieceWriter(send), pieceBytes)
-	if err := s.workloads.Local().SendAhead(ctx, file.Path, file.Except, out); err != nil {
+	if err := s.services.Local().SendAhead(ctx, file.Path, file.Except, out); err != nil {
 		return err
 	}
 	return out.Flush()
@@ -124,7 +124,7 @@ func (s apiServer) OwnCopies(ctx context.Context, names []string) ([]workerapi.O
 	if err != nil {
 		return nil, err
 	}
-	own, err := s.workloads.Attached().OwnJobs(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !jobs.IsName(name) }))
+	own, err := s.services.Attached().OwnJobs(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !jobs.IsName(name) }))
 	for _, name := range own {
 		found = append(found, workerapi.OwnCopy{Unit: name, Runs: true})
 	}

@@ -54,7 +54,7 @@ func (warded) Hears(ctx context.Context, link string) bool {
 }
 
 func (w warded) Mute(link string, names []string) (io.Closer, error) {
-	return w.a.workloads.Mute(link, names)
+	return w.a.services.Mute(link, names)
 }
 
 // notOwned returns the workloads that can send packets from this host although the record does not assign them to it.

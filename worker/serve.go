@@ -37,7 +37,7 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	g.Go(func() error { return unlessClosed(ctx, api.Serve(calls)) })
 	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, pages, a.TakePages)) })
 	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, files, a.TakeFiles)) })
-	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, points, a.kept.Receive)) })
+	g.Go(func() error { return unlessClosed(ctx, a.takeChannels(ctx, points, a.pointStore.Receive)) })
 	g.Go(func() error { return unlessClosed(ctx, a.servePromises(ctx, promises)) })
 	context.AfterFunc(ctx, func() { api.Close() })
 }

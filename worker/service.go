@@ -24,7 +24,7 @@ func (a *Agent) served() workerapi.Calls { return apiServer{Agent: a} }
 func (s apiServer) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	began := time.Now()
 	st, err := s.giveAddress(spec, spec.UpdateWith("--address "+spec.Address+" --spare SPARE"), func() (workload.Status, error) {
-		return s.workloads.Update(ctx, spec, epoch, grace)
+		return s.services.Update(ctx, spec, epoch, grace)
 	})
 	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
 		err = s.guard.Unprotect(ctx, spec.Name) // the leader then calls Protect again, which takes a point at once
@@ -36,7 +36,7 @@ func (s apiServer) Update(ctx context.Context, spec workload.Spec, epoch migrati
 
 // StartOnFiles implements workerapi.Calls. It keeps the restore point unchanged while it is in use.
 func (s apiServer) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
-	dir, release, err := s.kept.Use(req.Dir, req.Key)
+	dir, release, err := s.pointStore.Use(req.Dir, req.Key)
 	if err != nil {
 		return workload.Status{}, err
 	}
@@ -45,7 +45,7 @@ func (s apiServer) StartOnFiles(ctx context.Context, name string, req workerapi.
 		return workload.Status{}, err
 	}
 	req.Dir = dir
-	return s.workloads.StartOnFiles(ctx, name, req)
+	return s.services.StartOnFiles(ctx, name, req)
 }
 
 // Release implements workerapi.Calls. It first stops taking restore points, which detaches their page tracker from the
@@ -54,17 +54,17 @@ func (s apiServer) Release(ctx context.Context, name string, epoch migration.Epo
 	if err := s.guard.Unprotect(ctx, name); err != nil {
 		return err
 	}
-	return s.workloads.Release(ctx, name, epoch)
+	return s.services.Release(ctx, name, epoch)
 }
 
 func (s apiServer) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
-	st, err := s.workloads.Locate(ctx, spec)
+	st, err := s.services.Locate(ctx, spec)
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
 	d := s.doctor
 	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
-		here, err := s.workloads.Workloads(ctx)
+		here, err := s.services.Workloads(ctx)
 		return append([]workload.Status{st}, here...), err
 	}
 	return d.Inspect(ctx, spec.Name)

@@ -51,12 +51,12 @@ func (s apiServer) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]work
 // Rehearse implements workerapi.Calls. It keeps the restore points unchanged while they are in use.
 func (s apiServer) Rehearse(ctx context.Context, req workerapi.RehearsalRequest) ([]workerapi.Rehearsal, error) {
 	for i, m := range req.Members {
-		dir, release, err := s.kept.Use(m.Dir, m.Key)
+		dir, release, err := s.pointStore.Use(m.Dir, m.Key)
 		if err != nil {
 			return nil, err
 		}
 		defer release()
 		req.Members[i].Dir = dir
 	}
-	return s.workloads.Rehearse(ctx, req)
+	return s.services.Rehearse(ctx, req)
 }

@@ -62,7 +62,7 @@ func heldBy(spec workload.Spec) netip.Addr {
 // giveAddress calls take, which gives a workload its spec, unless that would take the host's own address.
 func (a *Agent) giveAddress(spec workload.Spec, advice string, take func() (workload.Status, error)) (st workload.Status, err error) {
 	addr := heldBy(spec)
-	if !addr.IsValid() || a.workloads.Has(spec.Name) && heldBy(a.workloads.Brief(spec.Name).Spec) == addr {
+	if !addr.IsValid() || a.services.Has(spec.Name) && heldBy(a.services.Brief(spec.Name).Spec) == addr {
 		return take()
 	}
 	err = a.exchange.Give(addr, advice, func() (err error) {
@@ -76,7 +76,7 @@ const adoptWithSpare = "repeat the adoption with --spare SPARE"
 
 // Start implements workerapi.Calls.
 func (s apiServer) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
-	return s.giveAddress(spec, adoptWithSpare, func() (workload.Status, error) { return s.workloads.Start(ctx, spec, epoch) })
+	return s.giveAddress(spec, adoptWithSpare, func() (workload.Status, error) { return s.services.Start(ctx, spec, epoch) })
 }
 
 // CheckSpare implements workerapi.Calls.
@@ -146,7 +146,7 @@ func (s apiServer) inventories(ctx context.Context, adoptees []workload.Spec) (a
 		}
 		all = append(all, inv)
 	}
-	adoptees = slices.DeleteFunc(slices.Clone(adoptees), func(spec workload.Spec) bool { return s.workloads.Has(spec.Name) })
+	adoptees = slices.DeleteFunc(slices.Clone(adoptees), func(spec workload.Spec) bool { return s.services.Has(spec.Name) })
 	err = s.ExamineAll(ctx, adoptees, func(e workerapi.Examined) error {
 		if e.Error == "" { // else its adoption fails too
 			all = append(all, e.Inventory)

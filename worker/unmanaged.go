@@ -21,7 +21,7 @@ func (s apiServer) ExamineAll(ctx context.Context, specs []workload.Spec, f func
 	var trees []workload.Status
 	d := s.doctor
 	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
-		here, err := s.workloads.Workloads(ctx)
+		here, err := s.services.Workloads(ctx)
 		return slices.Concat(trees, here), err
 	}
 	var sending sync.Mutex
@@ -35,7 +35,7 @@ func (s apiServer) ExamineAll(ctx context.Context, specs []workload.Spec, f func
 		return f(out)
 	}
 	for _, spec := range specs {
-		st, err := s.workloads.Locate(ctx, spec)
+		st, err := s.services.Locate(ctx, spec)
 		if err == nil || errors.Is(err, process.ErrSharedGroup) {
 			trees = append(trees, st)
 		} else if err := send(spec.Name, workerapi.Inventory{}, err); err != nil {

@@ -22,11 +22,11 @@ func (a *Agent) VerifyPoints(ctx context.Context, name string, req workerapi.Ver
 		return out, nil
 	}
 	if req.Later {
-		return out, a.kept.Unlock(name, req.Key)
+		return out, a.pointStore.Unlock(name, req.Key)
 	}
-	out.Repaired, err = a.kept.Verify(ctx, name, req.Key)
-	a.kept.TryAgain(name)
-	out.Points = a.kept.WithTrials(name, a.kept.Points(name))
+	out.Repaired, err = a.pointStore.Verify(ctx, name, req.Key)
+	a.pointStore.TryAgain(name)
+	out.Points = a.pointStore.WithTrials(name, a.pointStore.Points(name))
 	return out, err
 }
 
@@ -37,11 +37,11 @@ func (a *Agent) suspectUnfilled(name, dir string) {
 	ctx, cancel := context.WithTimeout(context.Background(), endsWithin)
 	defer cancel()
 	wait.Until(ctx, 10*time.Millisecond, func() bool { // there is no event to wait for
-		st = a.workloads.Brief(name)
+		st = a.services.Brief(name)
 		return !st.Filling
 	})
 	if st.Unfilled() {
-		a.kept.Suspect(dir, "its memory could not be read: "+st.End.Detail)
+		a.pointStore.Suspect(dir, "its memory could not be read: "+st.End.Detail)
 	}
 }
 

@@ -36,8 +36,8 @@ type target struct {
 	once    sync.Once     // closes settled
 
 	// guarded by the session's lock
-	freed    time.Time // when the tree was released
-	blackout time.Duration
+	releasedAt time.Time // when the tree was released
+	blackout   time.Duration
 }
 
 // targetStrategy is what a target does differently in a live move (liveTarget) and a cold one (coldTarget).
@@ -141,7 +141,7 @@ func (t *target) decided() {
 func (t *target) noteRelease() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.freed = time.Now(); !t.frozeAt.IsZero() {
+	if t.releasedAt = time.Now(); !t.frozeAt.IsZero() {
 		t.blackout = time.Since(t.frozeAt)
 	}
 }
@@ -172,6 +172,6 @@ func (t *target) discard(ctx context.Context, refusal error) error {
 
 func (t *target) refreshLocked(st *workerapi.SessionState) {
 	st.Pause = t.pauseSteps()
-	st.FrozenFor, st.ReleasedAt = t.blackout, t.freed
+	st.FrozenFor, st.ReleasedAt = t.blackout, t.releasedAt
 	st.Filling = t.strategy.incompleteLocked()
 }

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// mostStill is how long a frozen tree waits for the others to freeze, and again for their dumps.
-	mostStill = 5 * time.Second
-	// mostShared is how long it waits for their dumps and for their files, if it has files in common with them.
-	mostShared = 20 * time.Second
-	// mostUnready is how long a tree that still runs waits until all are about to freeze. Its workload is locked meanwhile.
-	mostUnready = 30 * time.Second
-	// The trees give up after mostAttempts to freeze together, or when failed attempts have paused them for mostLost.
-	mostAttempts = 7
-	mostLost     = 10 * time.Second
-	// If trees wait for each other longer than waitedLong, they make another round, up to mostLaps in all.
+	// maxStill is how long a frozen tree waits for the others to freeze, and again for their dumps.
+	maxStill = 5 * time.Second
+	// maxShared is how long it waits for their dumps and for their files, if it has files in common with them.
+	maxShared = 20 * time.Second
+	// maxUnready is how long a tree that still runs waits until all are about to freeze. Its workload is locked meanwhile.
+	maxUnready = 30 * time.Second
+	// The trees give up after maxAttempts to freeze together, or when failed attempts have paused them for maxLost.
+	maxAttempts = 7
+	maxLost     = 10 * time.Second
+	// If trees wait for each other longer than waitedLong, they make another round, up to maxLaps in all.
 	waitedLong = 100 * time.Millisecond
-	mostLaps   = 3
+	maxLaps    = 3
 )
 
 // The points at which trees wait for each other in an attempt, and after the last one.
@@ -44,12 +44,12 @@ var ErrAlone = errors.New("not all services have a point of that instant")
 // ErrOutOfStep breaks a barrier whose trees could not be frozen together, although each may get its point.
 var ErrOutOfStep = errors.New("the services could not be paused together")
 
-// Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. If a tree
+// Instant synchronises the restore points of several trees, so that there is one instant at which all are frozen. If a tree
 // is late, or cannot be dumped at that moment, all resume and try again.
 //
 // The barrier breaks if a tree's point fails for good, or after too many attempts. The others then complete their points
 // separately, and those do not count. They are stored all the same, because the next point has only the changes since.
-type Barrier struct {
+type Instant struct {
 	parties map[string]*Party
 
 	mu       sync.Mutex
@@ -62,13 +62,13 @@ type Barrier struct {
 	restEnds time.Time     // when the trees have run for as long as the last of those has paused them
 }
 
-// NewBarrier returns a barrier for the trees of two or more workloads.
-func NewBarrier(names []string) *Barrier {
+// NewInstant returns a barrier for the trees of two or more workloads.
+func NewInstant(names []string) *Instant {
 	var ids []migration.ID
 	for _, name := range names {
 		ids = append(ids, migration.ID(name))
 	}
-	b := &Barrier{parties: map[string]*Party{}}
+	b := &Instant{parties: map[string]*Party{}}
 	var sets barrier.Sets
 	for i, name := range names {
 		others := slices.Delete(slices.Clone(ids), i, i+1)
@@ -77,7 +77,7 @@ func NewBarrier(names []string) *Barrier {
 	return b
 }
 
-// Party is one tree at a Barrier. A tree that is protected alone has a nil Party. It never waits, and has only the methods
+// Party is one tree at a Instant. A tree that is protected alone has a nil Party. It never waits, and has only the methods
 // Ready, Prepare, Rest, Failed, Fail, Whole and Explain.
 //
 // An attempt consists of Poised, Frozen, Dumped and Copied. An error from these is an ErrMoment,
@@ -86,7 +86,7 @@ type Party struct {
 	// SharesFiles says that the tree has files in common with others.
 	SharesFiles bool
 
-	b       *Barrier
+	b       *Instant
 	name    string
 	member  *barrier.Member
 	laps    int // calls of Ready and Prepare
@@ -98,7 +98,7 @@ type Party struct {
 }
 
 // Party returns a tree's part in the barrier.
-func (b *Barrier) Party(name string) *Party { return b.parties[name] }
+func (b *Instant) Party(name string) *Party { return b.parties[name] }
 
 // Ready waits until all trees are ready to freeze. If the first has waited too long, it returns true: all should make
 // another round and call Ready again.
@@ -111,7 +111,7 @@ func (p *Party) Ready(ctx context.Context) (again bool) {
 		return false
 	}
 	p.readyAt = arrivals[len(arrivals)-1]
-	return !p.settled && p.laps < mostLaps && p.readyAt.Sub(arrivals[0]) > waitedLong
+	return !p.settled && p.laps < maxLaps && p.readyAt.Sub(arrivals[0]) > waitedLong
 }
 
 // Prepare follows the last Ready. It calls f, and waits until all trees have. If that has taken long, it returns true: all
@@ -150,7 +150,7 @@ func (p *Party) Rest(ctx context.Context) {
 
 // Poised waits until all trees can be frozen at once, so that none pauses while another prepares its dump.
 func (p *Party) Poised(ctx context.Context) error {
-	_, err := p.meet(ctx, allPoised, mostUnready, time.Now())
+	_, err := p.meet(ctx, allPoised, maxUnready, time.Now())
 	return p.breakIfLate(err)
 }
 
@@ -162,7 +162,7 @@ func (p *Party) Frozen(ctx context.Context, at time.Time) (err error) {
 	}
 	p.b.mu.Unlock()
 	p.own = at
-	p.shared, err = p.meet(ctx, allFrozen, mostStill, at)
+	p.shared, err = p.meet(ctx, allFrozen, maxStill, at)
 	return err
 }
 
@@ -172,7 +172,7 @@ func (p *Party) Dumped(ctx context.Context) error {
 	if p.SharesFiles {
 		return p.awaitSharers(ctx, allDumped)
 	}
-	_, err := p.meet(ctx, allDumped, mostStill, time.Now())
+	_, err := p.meet(ctx, allDumped, maxStill, time.Now())
 	if !errors.Is(err, errLate) {
 		return err
 	}
@@ -203,7 +203,7 @@ func (p *Party) Copied(ctx context.Context) (time.Time, error) {
 // awaitSharers waits at a point for trees that have files in common with this one. If they do not come, its copy of those
 // files may differ from theirs, so its point must not pass for one of their instant.
 func (p *Party) awaitSharers(ctx context.Context, at barrier.Point) error {
-	last, err := p.meet(ctx, at, mostShared, time.Now())
+	last, err := p.meet(ctx, at, maxShared, time.Now())
 	if last.IsZero() {
 		p.shared = time.Time{}
 	}
@@ -252,7 +252,7 @@ func (p *Party) Failed(err error) {
 }
 
 // repeats reports whether a failed attempt is followed by another. The tree that fails first decides that for all.
-func (b *Barrier) repeats(failed int) bool {
+func (b *Instant) repeats(failed int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if failed < b.attempt {
@@ -265,7 +265,7 @@ func (b *Barrier) repeats(failed int) bool {
 	b.frozenAt = time.Time{}
 	b.lost += paused
 	b.restEnds = time.Now().Add(paused)
-	if b.resumed || b.attempt+1 == mostAttempts || b.lost >= mostLost {
+	if b.resumed || b.attempt+1 == maxAttempts || b.lost >= maxLost {
 		return false
 	}
 	b.attempt++
@@ -311,7 +311,7 @@ func (p *Party) Explain(err error) error {
 	return err
 }
 
-func (b *Barrier) breakFor(culprit *Party, cause error) {
+func (b *Instant) breakFor(culprit *Party, cause error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.cause != nil {

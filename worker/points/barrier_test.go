@@ -69,7 +69,7 @@ func (r *tree) freeze(ctx context.Context, p *Party) (time.Time, error) {
 		if err != nil {
 			p.Failed(err)
 		}
-		if !errors.Is(err, migration.ErrMoment) || r.attempts > mostAttempts {
+		if !errors.Is(err, migration.ErrMoment) || r.attempts > maxAttempts {
 			return instant, err
 		}
 	}
@@ -106,7 +106,7 @@ func meet(t *testing.T, all ...*tree) {
 	for _, r := range all {
 		names = append(names, r.name)
 	}
-	b := NewBarrier(names)
+	b := NewInstant(names)
 	var work sync.WaitGroup
 	for _, r := range all {
 		work.Go(func() { r.take(t.Context(), b.Party(r.name)) })
@@ -125,9 +125,9 @@ func TestTreesStandStillAtOneInstant(t *testing.T) {
 	}{
 		"after rounds of different lengths": {tree{rounds: each(20*ms, 40*ms), freezes: each(10 * ms)}, tree{rounds: each(time.Minute), freezes: each(90 * ms)}, 1, 80 * ms},
 		"if one is slow to prepare":         {tree{}, tree{prepares: each(20 * time.Second)}, 1, 0},
-		"if one is late once":               {tree{}, tree{freezes: each(8 * time.Second)}, 2, mostStill},
+		"if one is late once":               {tree{}, tree{freezes: each(8 * time.Second)}, 2, maxStill},
 		"if dumps fail for the moment":      {tree{unfit: 1}, tree{unfit: 3, dumps: each(ms, ms, ms)}, 4, ms},
-		"if one is slow to dump":            {tree{}, tree{dumps: each(time.Minute)}, 1, mostStill},
+		"if one is slow to dump":            {tree{}, tree{dumps: each(time.Minute)}, 1, maxStill},
 		"with files in common":              {tree{shares: true}, tree{shares: true, unfit: 1, dumps: each(ms, 9*time.Second)}, 2, 9 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -167,13 +167,13 @@ func TestATreeThatFailsLetsTheOthersGoOn(t *testing.T) {
 
 func TestTreesGiveUpOnOneThatIsAlwaysLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		late := mostStill + time.Second
+		late := maxStill + time.Second
 		web, db := &tree{name: "web"}, &tree{name: "db", freezes: each(late, late, late, late)}
 		meet(t, web, db)
 		if !errors.Is(web.err, ErrOutOfStep) || !errors.Is(db.err, ErrOutOfStep) || web.instant.Equal(db.instant) {
 			t.Errorf("web has a point of %s (%v), db of %s (%v)", web.instant, web.err, db.instant, db.err)
 		}
-		if web.longest != mostStill || web.paused != mostLost {
+		if web.longest != maxStill || web.paused != maxLost {
 			t.Errorf("web stood still for %s, and for %s in all", web.longest, web.paused)
 		}
 	})
@@ -184,7 +184,7 @@ func TestCopiesOfCommonFilesThatMayDifferAreOfDifferentInstants(t *testing.T) {
 		web := &tree{name: "web", shares: true}
 		app := &tree{name: "app", shares: true, freezes: each(time.Millisecond), dumps: each(time.Minute)}
 		meet(t, web, app)
-		if web.err == nil || web.instant.Equal(app.instant) || web.longest > mostStill+mostShared {
+		if web.err == nil || web.instant.Equal(app.instant) || web.longest > maxStill+maxShared {
 			t.Errorf("web stood still for %s and has a point of %s (%v), app of %s", web.longest, web.instant, web.err, app.instant)
 		}
 	})

@@ -33,7 +33,7 @@
 // # Consistent sets
 //
 // Points of several workloads can share an instant (together.go): no tree resumes until all have paused, and if one
-// cannot be dumped at that moment, all try again ([Barrier]). The previous point is kept until the source reports all
+// cannot be dumped at that moment, all try again ([Instant]). The previous point is kept until the source reports all
 // members complete, so a common instant always exists. An unconfirmed point is marked apart, and is used only if the
 // other members have theirs.
 //

@@ -14,12 +14,12 @@ func (g *Guard) noteHost(w *guarded, host string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	failing := map[string]workload.Failures{} // reports share the old map
-	if maps.Copy(failing, w.said.Failing); err == nil {
+	if maps.Copy(failing, w.status.Failing); err == nil {
 		delete(failing, host)
 	} else {
 		failing[host] = workload.Failures{Count: failing[host].Count + 1, Why: err.Error()}
 	}
-	w.said.Failing = onlyOf(w.order, failing)
+	w.status.Failing = onlyOf(w.order, failing)
 }
 
 // onlyOf returns the failures of the hosts that an order names, or nil if there are none.

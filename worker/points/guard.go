@@ -74,16 +74,16 @@ type guarded struct {
 	exited  chan struct{} // has a token after the end of a tree
 
 	// guarded by Guard.mu
-	order workerapi.Protection
-	said  workload.Points
-	cut   context.CancelFunc // ends the point that is under way; nil between two
-	rests time.Time          // no point is begun before
+	order       workerapi.Protection
+	status      workload.Points
+	cancelPoint context.CancelFunc // ends the point that is under way; nil between two
+	restsUntil  time.Time          // no point is begun before
 	// atOnce says that the order is for a tree that has come back, has new keys, or names a host that lacks the last point.
 	atOnce bool
 	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
 	waiting <-chan struct{}
 
-	hands  sync.Mutex // is held while a point is taken; guards what follows
+	taking sync.Mutex // is held while a point is taken; guards what follows
 	taker  Taker      // nil before the first point, and after one that failed
 	sender Sender
 	retry  time.Duration // from the last point to the next if that one failed, else 0
@@ -132,21 +132,21 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if order.Hold != 0 && order.Hold < w.order.Hold || order.Order != 0 && order.Order < w.order.Order && order.Epoch <= w.order.Epoch {
 		return errs.New(errs.Conflict, "protect %s: this host has a later order", name)
 	}
-	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
-		w.cut()
+	if dropsHost(w.order, order) && w.cancelPoint != nil { // the point under way may wait for a dead host
+		w.cancelPoint()
 	}
 	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey || order.Wraps != w.order.Wraps || !order.Offsite.Same(w.order.Offsite) {
 		w.atOnce = true
 	}
 	if order.Hold != w.order.Hold {
-		w.atOnce, w.said.Covered = true, false
+		w.atOnce, w.status.Covered = true, false
 	}
 	w.atOnce = w.atOnce || order.Epoch != w.order.Epoch || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
 	})
 	w.atOnce = w.atOnce || order.Order != w.order.Order // a recovery waits for hosts of a later order than its point's
 	w.atOnce = w.atOnce || slices.ContainsFunc(order.With, func(other string) bool { return !slices.Contains(w.order.With, other) })
-	w.order, w.said.Every, w.said.Order, w.said.Failing = order, order.Every, order.Order, onlyOf(order, w.said.Failing)
+	w.order, w.status.Every, w.status.Order, w.status.Failing = order, order.Every, order.Order, onlyOf(order, w.status.Failing)
 	w.wake()
 	if first := g.all[names(w)[0]]; first != nil && w.atOnce { // its loop takes the points of all
 		first.atOnce = true
@@ -229,16 +229,16 @@ func (g *Guard) Suspend(name string) (resume func()) {
 			continue
 		}
 		attached = append(attached, w)
-		w.rests = time.Now().Add(restAfterPause)
-		if w.cut != nil {
-			w.cut()
+		w.restsUntil = time.Now().Add(restAfterPause)
+		if w.cancelPoint != nil {
+			w.cancelPoint()
 		}
 	}
 	g.mu.Unlock()
 	for _, w := range attached {
-		w.hands.Lock()
-		w.letGo()
-		w.hands.Unlock()
+		w.taking.Lock()
+		w.detach()
+		w.taking.Unlock()
 	}
 	return func() {
 		g.mu.Lock()
@@ -258,6 +258,6 @@ func (g *Guard) Status(name string) *workload.Points {
 	if w == nil {
 		return nil
 	}
-	said := w.said
+	said := w.status
 	return &said
 }

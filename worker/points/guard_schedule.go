@@ -15,9 +15,9 @@ const firstRetry = 2 * time.Second
 // run takes a point every so often until w's ctx is done.
 func (g *Guard) run(w *guarded) {
 	detach := func() {
-		w.hands.Lock()
-		defer w.hands.Unlock()
-		w.letGo()
+		w.taking.Lock()
+		defer w.taking.Unlock()
+		w.detach()
 	}
 	defer detach()
 	for next := time.Now(); ; {
@@ -41,20 +41,20 @@ func (g *Guard) run(w *guarded) {
 	}
 }
 
-// once takes a point and says when to take the next. The caller holds w.hands.
-func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
+// takePoint takes a point and says when to take the next. The caller holds w.hands.
+func (g *Guard) takePoint(w *guarded, with *Party) (next time.Time) {
 	begun := time.Now()
 	g.mu.Lock()
-	if g.suspended[w.name] > 0 && !w.rests.After(begun) {
-		w.rests = begun.Add(restAfterPause)
+	if g.suspended[w.name] > 0 && !w.restsUntil.After(begun) {
+		w.restsUntil = begun.Add(restAfterPause)
 	}
-	if w.rests.After(begun) {
+	if w.restsUntil.After(begun) {
 		defer g.mu.Unlock()
 		with.Fail(errMoved)
-		return w.rests
+		return w.restsUntil
 	}
 	ctx, cut := context.WithCancel(w.ctx)
-	w.cut, w.atOnce = cut, false
+	w.cancelPoint, w.atOnce = cut, false
 	order, first := w.order, w.taker == nil
 	g.mu.Unlock()
 	taken, sent, err := g.point(ctx, w, order, with)
@@ -69,7 +69,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	switch next = begun.Add(order.Every); {
 	case err != nil && !apart && !alone:
 		if !errors.Is(err, errNotBegun) {
-			w.letGo()
+			w.detach()
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = schedule.Later(begun.Add(w.retry), time.Now().Add(time.Second))
@@ -81,9 +81,9 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w.cut()
-	w.cut = nil
-	switch w.waiting, w.said.Covered = nil, covered && order.Hold == w.order.Hold; {
+	w.cancelPoint()
+	w.cancelPoint = nil
+	switch w.waiting, w.status.Covered = nil, covered && order.Hold == w.order.Hold; {
 	case covered:
 		w.waiting = taken.Output.Waiting
 	case order.Hold != 0 && err == nil && first: // holding begins with the second point
@@ -92,31 +92,31 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		next = time.Now().Add(time.Second)
 	}
 	if err == nil || apart || alone {
-		w.said.Pause, w.said.Sent = taken.Pause, sent
-		w.said.Stops, w.said.Stopped = taken.Stops, taken.Stopped
+		w.status.Pause, w.status.Sent = taken.Pause, sent
+		w.status.Stops, w.status.Stopped = taken.Stops, taken.Stopped
 	}
 	if err == nil || apart && !alone {
-		w.said.Newest = taken.Time
+		w.status.Newest = taken.Time
 	}
 	switch {
 	case err == nil:
-		w.said.Late, w.said.Missed = "", 0
+		w.status.Late, w.status.Missed = "", 0
 	case errors.Is(err, ErrOver):
 		g.dismissLocked(w)
 	case w.ctx.Err() != nil: // the order has ended, which has cut the point short
-	case w.rests.After(begun):
-		w.said.Late = errMoved.Error()
+	case w.restsUntil.After(begun):
+		w.status.Late = errMoved.Error()
 	default:
-		if w.said.Late == "" {
+		if w.status.Late == "" {
 			g.cfg.Log.Warn("no restore point could be taken; it is tried again", "workload", w.name, "error", err)
 		}
-		w.said.Late, w.said.Missed = with.Explain(err).Error(), w.said.Missed+1
+		w.status.Late, w.status.Missed = with.Explain(err).Error(), w.status.Missed+1
 	}
 	return next
 }
 
-// letGo detaches from the tree, so the next point is a full one. The caller holds w.hands.
-func (w *guarded) letGo() {
+// detach detaches from the tree, so the next point is a full one. The caller holds w.hands.
+func (w *guarded) detach() {
 	if w.taker != nil {
 		w.taker.Close()
 	}

@@ -14,7 +14,7 @@ var errNotBegun = errors.New("no host takes a point")
 func (g *Guard) point(ctx context.Context, w *guarded, order workerapi.Protection, with *Party) (taken Taken, sent int64, err error) {
 	delivery, err := w.sender.Offer(ctx, order)
 	if errors.Is(err, ErrNeedsAll) {
-		w.letGo()
+		w.detach()
 		delivery, err = w.sender.Offer(ctx, order)
 	}
 	if err != nil {

@@ -72,7 +72,7 @@ func TestAMoveWaitsForThePointOfAnOrderThatHasJustEnded(t *testing.T) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		for w := range g.running {
-			return !w.rests.IsZero()
+			return !w.restsUntil.IsZero()
 		}
 		return false
 	})

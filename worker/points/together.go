@@ -34,18 +34,18 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	case len(missing) > 0:
 		return time.Now().Add(retryForOthers)
 	case len(all) == 1:
-		w.hands.Lock()
-		defer w.hands.Unlock()
-		return g.once(w, nil)
+		w.taking.Lock()
+		defer w.taking.Unlock()
+		return g.takePoint(w, nil)
 	case all[0] != w:
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		return time.Now().Add(w.order.Every)
 	}
 	for i, one := range all {
-		if !one.hands.TryLock() { // it has a round by itself, or with others, that began before the order
+		if !one.taking.TryLock() { // it has a round by itself, or with others, that began before the order
 			for _, held := range all[:i] {
-				held.hands.Unlock()
+				held.taking.Unlock()
 			}
 			return time.Now().Add(retryForOthers)
 		}
@@ -54,13 +54,13 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	for _, one := range all {
 		members = append(members, one.name)
 	}
-	b := NewBarrier(members)
+	b := NewInstant(members)
 	var points sync.WaitGroup
 	again := make([]time.Time, len(all))
 	for i, one := range all {
 		points.Go(func() {
-			defer one.hands.Unlock()
-			again[i] = g.once(one, b.Party(one.name))
+			defer one.taking.Unlock()
+			again[i] = g.takePoint(one, b.Party(one.name))
 		})
 	}
 	points.Wait()
@@ -81,7 +81,7 @@ func (g *Guard) together(w *guarded) (all []*guarded, missing []string) {
 		}
 	}
 	if len(missing) > 0 {
-		w.said.Late = fmt.Sprintf("it waits for %s, whose points are taken at the same instant", strings.Join(missing, ", "))
+		w.status.Late = fmt.Sprintf("it waits for %s, whose points are taken at the same instant", strings.Join(missing, ", "))
 	}
 	return all, missing
 }
@@ -98,7 +98,7 @@ func (g *Guard) whyNone(w *guarded, since time.Time, err error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case w.rests.After(since):
+	case w.restsUntil.After(since):
 		return errMoved
 	case w.ctx.Err() != nil:
 		return errUnprotected

@@ -99,10 +99,10 @@ func (h *Host) lookAtArrival(ctx context.Context, name string, w *watched) (faul
 		return faults, false
 	}
 	svc := h.service(name)
-	_ = svc.WithLock(ctx, func() error { // without the lock, the next look does it
+	_ = svc.withLock(ctx, func() error { // without the lock, the next look does it
 		if now := svc.Record(); now.Epoch == r.Epoch && now.Expected.IsDue {
 			now.Expected = records.Expected{}
-			svc.KeepLocked(now)
+			svc.keepLocked(now)
 		}
 		return nil
 	})

@@ -26,7 +26,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if err != nil {
 		return report, err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return report, err
 	}
@@ -74,7 +74,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 		r = svc.Record()
 		r.Service.MarkReturn()
 		if r.Service.Returns {
-			svc.KeepLocked(r)
+			svc.keepLocked(r)
 			svc.supervise()
 		}
 	}

@@ -61,7 +61,7 @@ func (h *Host) PointsOf(ctx context.Context, name string) (points.Taker, error) 
 	if err := h.Pin(ctx, name); err != nil {
 		return nil, err
 	}
-	if err := svc.WithLock(ctx, func() (err error) { r, err = svc.refreshLocked(ctx); return err }); err != nil {
+	if err := svc.withLock(ctx, func() (err error) { r, err = svc.refreshLocked(ctx); return err }); err != nil {
 		return nil, err
 	}
 	if r, err = svc.withFound(ctx, r, true); err != nil {
@@ -140,7 +140,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 // m.
 func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
 	svc := t.svc
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return taken, err
 	}

@@ -15,8 +15,8 @@ import (
 // new (health.go), starts members in order and through compose if they were removed (start.go), and decides what a boot
 // does to them (boot.go).
 
-// projectController looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
-type projectController struct {
+// composeProjects looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
+type composeProjects struct {
 	host *Host
 
 	mu       sync.Mutex // guards the next three
@@ -30,7 +30,7 @@ type projectController struct {
 }
 
 // list returns the containers of all projects, as they were at most maxAge ago.
-func (c *projectController) list(ctx context.Context, maxAge time.Duration) (compose.Containers, error) {
+func (c *composeProjects) list(ctx context.Context, maxAge time.Duration) (compose.Containers, error) {
 	c.mu.Lock()
 	all, isRecent := c.all, time.Since(c.listedAt) < maxAge
 	c.mu.Unlock()
@@ -49,7 +49,7 @@ func (c *projectController) list(ctx context.Context, maxAge time.Duration) (com
 }
 
 // Runs reports whether a container runs under the name of an ended member's.
-func (c *projectController) Runs(ctx context.Context, r records.Record) bool {
+func (c *composeProjects) Runs(ctx context.Context, r records.Record) bool {
 	_, name := r.Place.Project()
 	if name == "" {
 		return false
@@ -59,7 +59,7 @@ func (c *projectController) Runs(ctx context.Context, r records.Record) bool {
 }
 
 // Describe completes the Project of a status. It does not wait for docker.
-func (c *projectController) Describe(st workload.Status) {
+func (c *composeProjects) Describe(st workload.Status) {
 	if st.Project == nil {
 		return
 	}
@@ -85,7 +85,7 @@ func (c *projectController) Describe(st workload.Status) {
 }
 
 // Lacks says what a member that has just started lacks before those that depend on it may start, or "".
-func (c *projectController) Lacks(ctx context.Context, r records.Record) string {
+func (c *composeProjects) Lacks(ctx context.Context, r records.Record) string {
 	own, name := r.Place.Project()
 	if name == "" {
 		return ""

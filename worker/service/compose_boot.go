@@ -11,7 +11,7 @@ import (
 )
 
 // Boots reports whether an enabled unit would start r's project at a boot.
-func (c *projectController) Boots(ctx context.Context, r records.Record) bool {
+func (c *composeProjects) Boots(ctx context.Context, r records.Record) bool {
 	if r.ProjectName() == "" {
 		return false
 	}
@@ -22,7 +22,7 @@ func (c *projectController) Boots(ctx context.Context, r records.Record) bool {
 
 // AfterBoot reports whether a member is to start after a boot, whatever docker says: a shutdown may have removed its
 // container. A unit also starts a project that was down before, so r is then marked as lost with the host.
-func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bool {
+func (c *composeProjects) AfterBoot(ctx context.Context, r *records.Record) bool {
 	if !c.Boots(ctx, *r) {
 		return r.ProjectName() != "" && r.State == workload.Lost && r.Service.Pinned && r.Service.Boots
 	}
@@ -35,12 +35,12 @@ func (c *projectController) AfterBoot(ctx context.Context, r *records.Record) bo
 
 // isUnconfirmed reports whether a protected member had ended before the last boot, which has retired the project's compose
 // files in its name too. Such a member does not ask the cluster for its owner.
-func (c *projectController) isUnconfirmed(r records.Record) bool {
+func (c *composeProjects) isUnconfirmed(r records.Record) bool {
 	return r.State == workload.Exited && r.Service.Pinned && r.Boot != c.host.boot && r.Stopping != records.Relinquished
 }
 
 // confirmEnded gives compose the unconfirmed members back, once the cluster has confirmed another member.
-func (c *projectController) confirmEnded(ctx context.Context, members []records.Record) {
+func (c *composeProjects) confirmEnded(ctx context.Context, members []records.Record) {
 	boot := c.host.boot
 	if !slices.ContainsFunc(members, func(m records.Record) bool {
 		return m.Service.Pinned && m.Boot == boot && (m.State == workload.Running || m.StartDue)
@@ -52,7 +52,7 @@ func (c *projectController) confirmEnded(ctx context.Context, members []records.
 			continue
 		}
 		e := c.host.service(m.Spec.Name)
-		err := e.WithLock(ctx, func() error {
+		err := e.withLock(ctx, func() error {
 			r := e.Record()
 			if !c.isUnconfirmed(r) || r.Settled != boot {
 				return nil

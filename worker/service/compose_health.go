@@ -84,7 +84,7 @@ func (s service) problem() reason.Reason {
 }
 
 // Check returns the problems of this host's projects. One goroutine calls it.
-func (c *projectController) Check(ctx context.Context) []reason.Reason {
+func (c *composeProjects) Check(ctx context.Context) []reason.Reason {
 	if time.Since(c.last.at) < healthCheckEvery {
 		return c.last.problems
 	}

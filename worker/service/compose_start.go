@@ -50,7 +50,7 @@ func (l *launch) runs() bool {
 }
 
 // Start takes the start of a member's container one step further. The caller repeats it while it reports waits.
-func (c *projectController) Start(ctx context.Context, r records.Record) (waits bool, err error) {
+func (c *composeProjects) Start(ctx context.Context, r records.Record) (waits bool, err error) {
 	c.starting.Lock()
 	id, waits, err := c.prepareLocked(ctx, r)
 	if !waits {
@@ -67,7 +67,7 @@ func (c *projectController) Start(ctx context.Context, r records.Record) (waits 
 }
 
 // prepareLocked returns the id of the container that docker is to start now, if any.
-func (c *projectController) prepareLocked(ctx context.Context, r records.Record) (id string, waits bool, err error) {
+func (c *composeProjects) prepareLocked(ctx context.Context, r records.Record) (id string, waits bool, err error) {
 	own, name := r.Place.Project()
 	due, l := c.dueLocked(r), c.launches[own.Project]
 	waited, isLaunching := time.Since(due.since), l.runs()
@@ -105,7 +105,7 @@ func (c *projectController) prepareLocked(ctx context.Context, r records.Record)
 	return "", true, nil
 }
 
-func (c *projectController) dueLocked(r records.Record) *dueStart {
+func (c *composeProjects) dueLocked(r records.Record) *dueStart {
 	if c.due == nil {
 		c.due, c.launches = map[string]*dueStart{}, map[string]*launch{}
 	}
@@ -115,7 +115,7 @@ func (c *projectController) dueLocked(r records.Record) *dueStart {
 	return c.due[r.Spec.Name]
 }
 
-func (c *projectController) launchLocked(name, service string, run func(context.Context) error) {
+func (c *composeProjects) launchLocked(name, service string, run func(context.Context) error) {
 	l := &launch{service: service, done: make(chan struct{})}
 	c.launches[name] = l
 	c.host.here.Log.Info("compose creates containers that were removed", "project", name, "service", service)
@@ -129,14 +129,14 @@ func (c *projectController) launchLocked(name, service string, run func(context.
 }
 
 // holdsUp reports whether a start that has waited so long has to wait for a member.
-func (c *projectController) holdsUp(m records.Record, waited time.Duration) bool {
+func (c *composeProjects) holdsUp(m records.Record, waited time.Duration) bool {
 	lacksAddress := m.StartDue && m.Spec.Address != "" && m.AddressKept != c.host.boot
 	isComing := m.State == workload.Starting || m.Asks || m.HasEnded() && m.Service.Returns || c.isUnconfirmed(m) || lacksAddress
 	return isComing && waited < membersWithin || m.HasEnded() && !m.StartDue && waited < ordersWithin
 }
 
 // isAllDown reports whether the project's unit may run: it would disturb no container, and start none that has to stay down.
-func (c *projectController) isAllDown(all compose.Containers, members []records.Record) bool {
+func (c *composeProjects) isAllDown(all compose.Containers, members []records.Record) bool {
 	return !slices.ContainsFunc(all, compose.Container.Runs) &&
 		!slices.ContainsFunc(members, func(m records.Record) bool { return !m.Armed(c.host.boot) })
 }

@@ -32,7 +32,7 @@ func (svc *Service) undoDump(ctx context.Context, then func(undone bool)) error 
 		return nil
 	}
 	err = errs.New(errs.KindOf(err), "the service may stand still; this is tried again: %w", err)
-	svc.SetTrouble(err.Error())
+	svc.setTrouble(err.Error())
 	svc.host.log.Error("a checkpoint could not be undone", "workload", svc.Name, "error", err)
 	svc.host.inBackground(func() {
 		svc.retryUndoDump(r, then)
@@ -46,7 +46,7 @@ func (svc *Service) retryUndoDump(was records.Record, then func(undone bool)) {
 		if !wait.Sleep(svc.host.ctx, retryEvery) { // there is no event to wait for
 			return
 		}
-		unlock, err := svc.Lock(svc.host.ctx)
+		unlock, err := svc.acquireLock(svc.host.ctx)
 		if err != nil {
 			return
 		}
@@ -59,7 +59,7 @@ func (svc *Service) retryUndoDump(was records.Record, then func(undone bool)) {
 			}
 		}
 		if over {
-			svc.SetTrouble("")
+			svc.setTrouble("")
 		}
 		unlock()
 		if over {
@@ -118,7 +118,7 @@ func (svc *Service) recordFinalState(
 	case migration.Dead:
 		r = svc.Record()
 		r.Stopping = records.ByCheckpoint
-		svc.KeepLocked(r)
+		svc.keepLocked(r)
 		if err := svc.unlockDead(ctx, svc.host.here.Keeper(svc.Name), r); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ import (
 // follow starts a background task that waits for the end of e's present tree and records it. Call it once for each
 // tree.
 func (svc *Service) follow() {
-	ended := svc.NewTree()
+	ended := svc.newTree()
 	r := svc.Record()
 	pid, birth, moves := r.Pid, r.Birth, r.Migration != ""
 	if !moves { // in a migration, the session watches the filler
@@ -42,7 +42,7 @@ func (svc *Service) follow() {
 // tree, which is expected to die.
 func (svc *Service) recordExit(pid int, birth uint64, s keeper.State, ended chan struct{}) {
 	defer close(ended)
-	unlock, err := svc.Lock(svc.host.ctx)
+	unlock, err := svc.acquireLock(svc.host.ctx)
 	if err != nil {
 		return
 	}
@@ -56,8 +56,8 @@ func (svc *Service) recordExit(pid int, birth uint64, s keeper.State, ended chan
 		svc.unfilled.Store(&err)
 	}
 	r.Uncleared = true
-	svc.KeepLocked(r)
-	svc.Filling.Store(false)
+	svc.keepLocked(r)
+	svc.filling.Store(false)
 	svc.keepDown(svc.host.ctx, r)
 	svc.cleanUpLocked(svc.host.ctx, r)
 	st := svc.Status()
@@ -77,7 +77,7 @@ func (svc *Service) replaceTreeLocked(
 ) error {
 	var u resources.Undo
 	defer u.Run(ctx, svc.host.log)
-	u.Add(func(context.Context) error { svc.KeepLocked(old); return nil })
+	u.Add(func(context.Context) error { svc.keepLocked(old); return nil })
 	svc.host.here.RemoveStubs(old.Spec, old.Place) // of a tree that went down with its host
 	r.Place.Volumes = old.Place.Volumes            // their files are those that the last tree left
 	if err := svc.host.here.Store.Put(r); err != nil {
@@ -103,7 +103,7 @@ func (svc *Service) putBackLocked(old records.Record, s records.Service) {
 		old.Service = s
 		old.Service.Departs()
 	}
-	svc.KeepLocked(old)
+	svc.keepLocked(old)
 	svc.supervise()
 }
 
@@ -135,7 +135,7 @@ func (svc *Service) supervise() {
 	svc.host.inBackground(func() {
 		svc.host.Filled(svc.Name) // rearming may replace the keeper, which watches the filler
 		for said := ""; ; {
-			err := svc.WithLock(ctx, func() error {
+			err := svc.withLock(ctx, func() error {
 				if svc.Record().Stopping == records.Relinquished { // its disarming has failed, and the coordinators repeat the order
 					return nil
 				}

@@ -49,7 +49,7 @@ func (svc *Service) awaitSteady(ctx context.Context, was *records.Record, began 
 	if st.State != workload.Running {
 		return st
 	}
-	r, exit, watched := svc.Record(), svc.Exited(), time.Now()
+	r, exit, watched := svc.Record(), svc.exitChannel(), time.Now()
 	for !closedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
 		if took := time.Since(watched); took > steadyWithin || took > steadyAfter && !isWorking(r) {
 			break
@@ -72,7 +72,7 @@ func isWorking(r records.Record) bool {
 // afterGrace returns st, the status of a workload that was just started. If its command ends within startGrace, it
 // returns the status after that end instead.
 func (svc *Service) afterGrace(ctx context.Context, st workload.Status) workload.Status {
-	exit := svc.Exited()
+	exit := svc.exitChannel()
 	if !st.Spec.Traits().Restarts && endsAtOnce(ctx, st, exit) {
 		notes := st.Notes
 		st = svc.Status()

@@ -15,7 +15,7 @@ func (svc *Service) cleanUpLocked(ctx context.Context, r records.Record) {
 		return
 	}
 	r.Uncleared = false
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 }
 
 // freeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root

@@ -19,9 +19,9 @@ func (svc *Service) watchFilling() {
 		case stalled && !reported:
 			what := restore.StandsStill(f, still)
 			svc.host.log.Error("a restored tree does not get its memory", "workload", svc.Name, "error", what)
-			svc.SetTrouble(what + fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s --signal 9`, `drover recover %s`", svc.Name, svc.Name))
+			svc.setTrouble(what + fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s --signal 9`, `drover recover %s`", svc.Name, svc.Name))
 		case !stalled && reported:
-			svc.SetTrouble("")
+			svc.setTrouble("")
 		default:
 			return nil
 		}
@@ -29,10 +29,10 @@ func (svc *Service) watchFilling() {
 		return nil
 	})
 	if reported {
-		svc.SetTrouble("")
+		svc.setTrouble("")
 	}
 	if err == nil || errs.KindOf(err) != errs.Failed { // else the tree is about to end
-		svc.Filling.Store(false)
+		svc.filling.Store(false)
 	}
 }
 

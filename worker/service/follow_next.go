@@ -70,7 +70,7 @@ func (w *waiter) pause() time.Duration {
 // poll takes the workload one step towards its next tree, and reports whether to poll again.
 func (w *waiter) poll(ctx context.Context) (again bool) {
 	fo, svc := w.svc.host, w.svc
-	err := svc.WithLock(ctx, func() (err error) {
+	err := svc.withLock(ctx, func() (err error) {
 		if again, err = true, svc.handleBootLocked(ctx); err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (w *waiter) poll(ctx context.Context) (again bool) {
 		}
 	}
 	if w.fails != was {
-		svc.SetTrouble(w.fails)
+		svc.setTrouble(w.fails)
 	}
 	return again
 }
@@ -124,7 +124,7 @@ func (svc *Service) handleBootLocked(ctx context.Context) error {
 		boots = svc.host.projects.AfterBoot(asking, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
 	r.Apply(svc.host.boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 				return err
 			}
 			r.AddressKept = fo.boot
-			if svc.KeepLocked(r); r.StartDue {
+			if svc.keepLocked(r); r.StartDue {
 				w.addressed = time.Now()
 				return nil // the manager's answer is out of date by now
 			}
@@ -169,7 +169,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 			}
 			event.Start = restart.Is(failed)
 		case restart.Save:
-			svc.KeepLocked(r)
+			svc.keepLocked(r)
 			return nil
 		default:
 			return nil
@@ -247,7 +247,7 @@ func (svc *Service) attachNext(ctx context.Context, old records.Record) error {
 	}
 	u.Keep()
 	r.Started, r.Began = time.Now().UTC(), time.Time{}
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 	svc.follow()
 	svc.host.log.Info("a service has another tree", "workload", svc.Name, "pid", r.Pid)
 	return nil
@@ -268,5 +268,5 @@ func (svc *Service) startCommandLocked(ctx context.Context, old records.Record) 
 	svc.host.log.Error("a workload could not be started again", "workload", svc.Name, "error", err)
 	old.Exited = time.Now().UTC()
 	old.Apply(svc.host.boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
-	svc.KeepLocked(old)
+	svc.keepLocked(old)
 }

@@ -117,8 +117,8 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		o.Status, err = h.Get(ctx, s.Name)
 	case "await-exit":
 		var e *Service
-		if e, err = h.listed(s.Name); err == nil && e.Exited() != nil {
-			<-e.Exited()
+		if e, err = h.listed(s.Name); err == nil && e.exitChannel() != nil {
+			<-e.exitChannel()
 		}
 		o.Status = e.Status()
 	case "restart":
@@ -250,7 +250,7 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if _, err := e.Lock(ctx); err != nil { // and keeps it to its end
+	if _, err := e.acquireLock(ctx); err != nil { // and keeps it to its end
 		return err
 	}
 	dir, err := snapshot.NewDir(s.Dir)
@@ -277,7 +277,7 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 // leaveRestore takes a restore as far as its files; with Force the host goes down then, too, and with Keep it goes on to its hold.
 func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	e := h.service(s.Name)
-	if _, err := e.Lock(ctx); err != nil { // and keeps it to its end
+	if _, err := e.acquireLock(ctx); err != nil { // and keeps it to its end
 		return err
 	}
 	dir, m, err := snapshot.Open(ctx, s.Dir, s.Key)

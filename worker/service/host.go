@@ -48,7 +48,7 @@ type Host struct {
 	access   *firewall.Book
 	local    *local.Controller
 
-	projects *projectController
+	projects *composeProjects
 
 	// These are set only in a drill.
 	isTrial  bool                                      // each restore ends with snapshot.ErrTried at best
@@ -148,7 +148,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h := &Host{cfg: cfg, log: cfg.Log, boot: bootID(), execs: &execs.Set{}, services: map[string]*Service{}}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.projects = &projectController{host: h}
+	h.projects = &composeProjects{host: h}
 	h.here = &resources.Host{
 		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober, Router: cfg.Router,
 		Asides: resources.NewAsides(stored.Dir()), Roots: resources.NewRootCache(stored.Dir(), cfg.Log),

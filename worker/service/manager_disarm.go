@@ -36,7 +36,7 @@ func (svc *Service) disarmWithLocked(ctx context.Context, r *records.Record, end
 	err := disarm(ctx)
 	if err != nil && (!was.Disarmed || was.Returns) { // it still counts as armed
 		r.Service.MarkReturn()
-		svc.host.service(r.Spec.Name).KeepLocked(*r)
+		svc.host.service(r.Spec.Name).keepLocked(*r)
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (svc *Service) retireLocked(ctx context.Context, r *records.Record, why str
 	}
 	switch r.Apply(svc.host.boot, restart.Retired{Reason: why}) {
 	case restart.Nothing:
-		return svc.host.service(r.Spec.Name).CheckStaysDownLocked()
+		return svc.host.service(r.Spec.Name).checkStaysDownLocked()
 	case restart.DisarmAndStop:
 		if err := svc.disarmLocked(ctx, r, false); err != nil {
 			return err

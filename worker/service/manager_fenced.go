@@ -28,14 +28,14 @@ func (svc *Service) disarmFencedLocked(ctx context.Context) error {
 	}
 	if !r.Service.Disarmed || !r.Service.Returns { // it counts as armed until all has succeeded
 		r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, true, false
-		svc.KeepLocked(r)
+		svc.keepLocked(r)
 	}
 	svc.blockStarts(r)
 	if err := errors.Join(err, r.Service.Disarm(ctx)); err != nil {
 		return err
 	}
 	r.Service.Returns = false
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 	return nil
 }
 

@@ -133,7 +133,7 @@ func (g *guard) passToSuccessor(ctx context.Context, r records.Record, all []rec
 		g.tryLocking(ctx, r.Spec.Name, func(svc *Service, r records.Record) {
 			if r.State == records.Gone {
 				r.Service = records.Service{}
-				svc.KeepLocked(r)
+				svc.keepLocked(r)
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func (g *guard) tryLocking(ctx context.Context, name string, f func(*Service, re
 	ctx, cancel := context.WithTimeout(ctx, guardLockTimeout)
 	defer cancel()
 	svc := g.host.service(name)
-	if unlock, err := svc.Lock(ctx); err == nil {
+	if unlock, err := svc.acquireLock(ctx); err == nil {
 		defer unlock()
 		f(svc, svc.Record())
 	}

@@ -54,7 +54,7 @@ func (h *Host) rearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) 
 		return out, err
 	}
 	for _, svc := range left {
-		unlock, err := svc.Lock(ctx)
+		unlock, err := svc.acquireLock(ctx)
 		if err != nil {
 			return out, err
 		}

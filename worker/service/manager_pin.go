@@ -14,7 +14,7 @@ func (h *Host) pin(ctx context.Context, name string) error {
 	if unknown != nil || svc.Record().Service.Name == "" {
 		return nil // nothing of it starts here
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (h *Host) unpin(ctx context.Context, name string) error {
 	if err != nil || !svc.Record().Service.Pinned {
 		return nil // a workload that is not here has nothing pinned
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}

@@ -43,14 +43,14 @@ func (h *Host) Find(ctx context.Context, id migration.ID) (*Source, *Reservation
 	}
 	src, s, err := found.partOf(ctx, found.Record())
 	if err == nil {
-		found.SetTrouble("")
+		found.setTrouble("")
 		return src, s, nil
 	}
 	why := errs.New(errs.KindOf(err), "find out what the keeper of service %s holds: %w", found.Name, err)
 	if why.Next == "" {
 		why = why.WithNext("see whether its process, `drover keeper run %s`, is stopped (SIGCONT lets it run) or starved", h.here.KeeperDir(found.Name))
 	}
-	found.SetTrouble(fmt.Sprintf("migration %s waits, and this is tried again: %s: %s", id, why, why.Next))
+	found.setTrouble(fmt.Sprintf("migration %s waits, and this is tried again: %s: %s", id, why, why.Next))
 	return nil, nil, why
 }
 
@@ -100,7 +100,7 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	if svc == nil {
 		return nil
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.E
 	if svc == nil {
 		return nil
 	}
-	return svc.WithLock(ctx, func() error {
+	return svc.withLock(ctx, func() error {
 		r := svc.Record()
 		if r.Migration != id || r.Role != migration.Source || r.Epoch >= epoch {
 			return nil
@@ -136,7 +136,7 @@ func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	if svc == nil {
 		return nil
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func (svc *Service) mayAcquire(ctx context.Context, r records.Record, cold *reco
 
 // files lists the directories that go with the tree. A cold move takes only those that a restart would keep.
 func (src *Source) files() files.List {
-	r := src.rec
+	r := src.record
 	if r.Cold != nil {
 		r.Pid = 0 // leaves out the process's private directories, which end with it
 		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
@@ -81,21 +81,21 @@ func (src *Source) files() files.List {
 // withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
 // behind. It fails if that changes the order of those that move: the target knows each by its position.
 func (src *Source) withStaying(dirs []string) ([]string, error) {
-	if src.rec.Cold == nil {
+	if src.record.Cold == nil {
 		return dirs, nil
 	}
-	kept := src.rec.Spec.Found()
+	kept := src.record.Spec.Found()
 	all := slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
 	stays := func(dir string) bool { return workerapi.Volatile(workload.Volume{Host: dir, Found: true}) }
 	if !slices.Equal(slices.DeleteFunc(slices.Clone(all), stays), dirs) {
-		return nil, errs.New(errs.Conflict, "service %s has the directories %v, and is to move with %v", src.rec.Spec.Name, kept, dirs).WithNext("try again")
+		return nil, errs.New(errs.Conflict, "service %s has the directories %v, and is to move with %v", src.record.Spec.Name, kept, dirs).WithNext("try again")
 	}
 	return all, nil
 }
 
 // change applies f to the record of the acquired tree, saves that and returns it.
 func (src *Source) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
-	err = src.svc.WithLock(ctx, func() error {
+	err = src.svc.withLock(ctx, func() error {
 		if r = src.svc.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
 			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 		}
@@ -112,7 +112,7 @@ func (src *Source) change(ctx context.Context, f func(*records.Record) error) (r
 // and never kills its root process.
 func (src *Source) Stop(ctx context.Context, grace time.Duration) error {
 	// other units may have come to depend on it while its files were copied
-	if s := src.rec.Service; s.Name != "" && src.svc.Record().Cold.NotBegun() {
+	if s := src.record.Service; s.Name != "" && src.svc.Record().Cold.NotBegun() {
 		if err := s.StopsAlone(ctx); err != nil {
 			return err
 		}

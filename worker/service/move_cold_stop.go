@@ -87,7 +87,7 @@ func (src *Source) stopAndWait(ctx context.Context, r records.Record) (err error
 
 // tellToStop gives the program the order to stop, and notes that.
 func (src *Source) tellToStop(ctx context.Context, stop stopAttempt) error {
-	if _, err := src.client.State(ctx); err != nil { // somebody must see the exit status
+	if _, err := src.keeper.State(ctx); err != nil { // somebody must see the exit status
 		if err := src.svc.replaceKeeper(ctx, stop.Tree.Pid, stop.Tree.Birth); err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (s *Reservation) Settle(ctx context.Context) error {
 // Start raises a barrier that keeps the workload's clients out, and starts its program, once. No boot starts it.
 // With fenced, the address stays fenced until Serve, because live members of its set have connections there.
 func (s *Reservation) Start(ctx context.Context, fenced bool) error {
-	return s.svc.WithLock(ctx, func() error {
+	return s.svc.withLock(ctx, func() error {
 		r, err := s.own()
 		if err != nil || !r.Cold.Starts.IsZero() { // it was started before, and Probe finds the outcome
 			return err
@@ -83,7 +83,7 @@ func (s *Reservation) Start(ctx context.Context, fenced bool) error {
 		started := r
 		err = s.svc.host.driver(r.Spec).Target.Launch(ctx, s.svc.host.here, &started)
 		r.Place = started.Place
-		if s.svc.KeepLocked(r); err != nil {
+		if s.svc.keepLocked(r); err != nil {
 			return noStart(err)
 		}
 		return nil
@@ -140,7 +140,7 @@ func (s *Reservation) probe(ctx context.Context, limit time.Duration) error {
 // unknown.
 func (s *Reservation) started(ctx context.Context, r records.Record) (pid int, up bool, err error) {
 	if r.Service.Name == "" {
-		st, err := s.client.State(ctx)
+		st, err := s.keeper.State(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return 0, false, ctx.Err()
@@ -211,7 +211,7 @@ func (s *Reservation) attach(ctx context.Context, r *records.Record) error {
 		}
 		return s.svc.host.driver(r.Spec).Lifecycle.Again(ctx, s.svc.host.here, r, new(resources.Undo)) // Discard undoes it
 	}
-	st, err := s.client.State(ctx)
+	st, err := s.keeper.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
 		err = errs.New(errs.Failed, "it has ended at once%s", s.logStderrEnd(ctx))
 	}
@@ -224,10 +224,10 @@ func (s *Reservation) attach(ctx context.Context, r *records.Record) error {
 
 // Serve removes the barrier, and a fence that Start has left.
 func (s *Reservation) Serve(ctx context.Context) error {
-	if s.rec.Cold == nil { // the migration has been confirmed
+	if s.record.Cold == nil { // the migration has been confirmed
 		return nil
 	}
-	if err := s.svc.host.here.Barriers.Lift(barrierOf(s.svc.host.here, s.rec)); err != nil {
+	if err := s.svc.host.here.Barriers.Lift(barrierOf(s.svc.host.here, s.record)); err != nil {
 		return err
 	}
 	if r := s.svc.Record(); r.Cold.KeepsFence() && r.Alive() {
@@ -238,7 +238,7 @@ func (s *Reservation) Serve(ctx context.Context) error {
 
 // Bar keeps clients from these ports at the host's addresses, until Unbar or Discard. Both are idempotent.
 func (s *Reservation) Bar(ctx context.Context, ports []workerapi.Listener) error {
-	return s.svc.WithLock(ctx, func() error {
+	return s.svc.withLock(ctx, func() error {
 		r := s.svc.Record()
 		if r.Migration != s.id || r.State != records.Reserved {
 			return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.svc.Name)

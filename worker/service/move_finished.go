@@ -15,12 +15,12 @@ func (s *Reservation) Alive() (alive bool, code *int, signal int) {
 
 // otherHasFinished reports whether a container that has arrived in the same pod has exited with code 0.
 func (s *Reservation) otherHasFinished() bool {
-	pod := s.rec.Spec.Traits().SetDirectory
+	pod := s.record.Spec.Traits().SetDirectory
 	for _, r := range s.svc.host.here.Store.Others(s.svc.Name) {
 		if pod == "" || r.Role != migration.Target || r.Spec.Traits().SetDirectory != pod {
 			continue
 		}
-		other := &Reservation{svc: s.svc.host.service(r.Spec.Name), id: r.Migration, client: s.svc.host.here.Keeper(r.Spec.Name)}
+		other := &Reservation{svc: s.svc.host.service(r.Spec.Name), id: r.Migration, keeper: s.svc.host.here.Keeper(r.Spec.Name)}
 		if _, code, signal := other.rootState(); code != nil && *code == 0 && signal == 0 {
 			return true
 		}

@@ -31,7 +31,7 @@ func (h *Host) forgetEndedMembers(ctx context.Context, inv workerapi.Inventory) 
 			continue
 		}
 		svc := h.service(name)
-		err := svc.WithLock(ctx, func() error {
+		err := svc.withLock(ctx, func() error {
 			if !isLeftover() {
 				return nil
 			}

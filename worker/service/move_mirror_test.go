@@ -43,20 +43,20 @@ func mirrored(t *testing.T, l *Source, s *Reservation, sender *files.Sender, pas
 // nested adds a volume that lies in the first one, on both sides.
 func nested(t *testing.T, from, to string, l *Source, s *Reservation) {
 	t.Helper()
-	for top, p := range map[string]*records.Place{from: &l.rec.Place, to: &s.rec.Place} {
+	for top, p := range map[string]*records.Place{from: &l.record.Place, to: &s.record.Place} {
 		inner := filepath.Join(top, "deep/inner")
 		if err := os.MkdirAll(inner, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: inner, Inside: "/inner"}})
 	}
-	s.List = l.driver.Inspector.Files(s.svc.host.here, s.rec)
+	s.List = l.driver.Inspector.Files(s.svc.host.here, s.record)
 }
 
 func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 	from, to, l, s := pair(t)
 	nested(t, from, to, l, s)
-	l.rec.Place.Volumes[0].Inside = "/data"
+	l.record.Place.Volumes[0].Inside = "/data"
 	write(t, from+"/lost+found", "the disk's")
 	write(t, from+"/table", strings.Repeat("row", 1<<20))
 	write(t, from+"/deep/inner/one", "1")
@@ -130,9 +130,9 @@ func pair(t *testing.T) (from, to string, l *Source, s *Reservation) {
 			t.Fatal(err)
 		}
 	}
-	l = &Source{svc: mv.service("w"), id: "m", driver: kinds.Driver(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
-	s = &Reservation{svc: g.service("w"), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
-	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.here, s.rec)}
+	l = &Source{svc: mv.service("w"), id: "m", driver: kinds.Driver(spec), record: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
+	s = &Reservation{svc: g.service("w"), record: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
+	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.here, s.record)}
 	return from, to, l, s
 }
 

@@ -118,7 +118,7 @@ func (s *Reservation) ExpectDatagrams(waiting queue.Datagrams) {
 
 // followDatagrams keeps new datagrams from overtaking those that wait on the source. The address is published next.
 func (s *Reservation) followDatagrams() {
-	at, ok := address.QueuePlace(s.svc.host.here.Address(s.rec.Spec))
+	at, ok := address.QueuePlace(s.svc.host.here.Address(s.record.Spec))
 	if !ok || s.datagrams.Count == 0 {
 		return
 	}

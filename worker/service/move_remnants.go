@@ -27,7 +27,7 @@ func (h *Host) onTarget(ctx context.Context, id migration.ID, f func(*Service, r
 	if svc == nil {
 		return nil
 	}
-	return svc.WithLock(ctx, func() error {
+	return svc.withLock(ctx, func() error {
 		if r := svc.Record(); r.Migration == id && r.Role == migration.Target && !r.Undoing {
 			return f(svc, r)
 		}
@@ -135,7 +135,7 @@ func (s *Reservation) acceptDeadLocked(ctx context.Context, r records.Record) re
 	r.Epoch, r.Started = r.Epoch+1, time.Now().UTC()
 	s.svc.noteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
 	r.Uncleared = true
-	s.svc.KeepLocked(r)
+	s.svc.keepLocked(r)
 	s.svc.cleanUpLocked(ctx, r)
 	return s.svc.Record()
 }

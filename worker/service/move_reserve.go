@@ -32,8 +32,8 @@ import (
 type Reservation struct {
 	svc    *Service
 	id     migration.ID
-	rec    records.Record
-	client keeper.Keeper
+	record records.Record
+	keeper keeper.Keeper
 	hold   engine.Hold
 	*files.Receiver
 	arrival driver.Arrival
@@ -58,7 +58,7 @@ func (h *Host) Reserve(
 		return nil, err
 	}
 	svc := h.service(inv.Spec.Name)
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (svc *Service) reserve(
 // reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
 func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*Reservation, error) {
 	d := svc.host.driver(r.Spec)
-	s := &Reservation{svc: svc, id: r.Migration, rec: r, client: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
+	s := &Reservation{svc: svc, id: r.Migration, record: r, keeper: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
 	if s.Receiver = (&files.Receiver{Workload: svc.Name, List: d.Inspector.Files(svc.host.here, r)}); r.Spec.Traits().OwnTmpfs {
 		s.Staging = svc.host.here.Staging(svc.Name)
 	}
@@ -189,14 +189,14 @@ func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*Reser
 		return nil, err
 	}
 	var err error
-	if s.hold, err = s.client.HoldOf(ctx, true); err != nil {
+	if s.hold, err = s.keeper.HoldOf(ctx, true); err != nil {
 		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", svc.Name, err)
 	}
 	return s, nil
 }
 
 // Cgroup returns the path of the tree's cgroup.
-func (s *Reservation) Cgroup() string { return s.rec.Place.Cgroup }
+func (s *Reservation) Cgroup() string { return s.record.Place.Cgroup }
 
 // Images returns this move's directory of images, which is on a tmpfs and private to root.
 func (s *Reservation) Images() string { return s.svc.host.here.Images(s.svc.Name) }
@@ -206,7 +206,7 @@ func (s *Reservation) Hold() engine.Hold { return s.hold }
 
 // Restore returns what rebuilds the tree in the reservation.
 func (s *Reservation) Restore() restore.Restore {
-	return restore.Restore{Host: s.svc.host.here, Record: s.rec, Keeper: s.client, Arrival: s.arrival}
+	return restore.Restore{Host: s.svc.host.here, Record: s.record, Keeper: s.keeper, Arrival: s.arrival}
 }
 
 // Filler returns the tree's filler, which need not exist.
@@ -218,7 +218,7 @@ func (s *Reservation) Filler() restore.Filler {
 
 // NetNS returns the path of the tree's network namespace, or "".
 func (s *Reservation) NetNS() string {
-	return s.svc.host.driver(s.rec.Spec).Inspector.NetNS(s.svc.host.here, s.rec)
+	return s.svc.host.driver(s.record.Spec).Inspector.NetNS(s.svc.host.here, s.record)
 }
 
 // Kill kills the tree, held or not, and waits until no process is left. Its files stay. Idempotent.
@@ -227,7 +227,7 @@ func (s *Reservation) Kill(ctx context.Context) error {
 	if r.Migration != s.id || r.Role != migration.Target || r.Place.Cgroup == "" {
 		return nil
 	}
-	return s.client.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
+	return s.keeper.KillTree(ctx, cgroup.Group(r.Place.Cgroup), s.Images())
 }
 
 // Accept records the released tree as this host's workload at the new epoch, lifts the fence and announces the
@@ -235,7 +235,7 @@ func (s *Reservation) Kill(ctx context.Context) error {
 //
 // epoch is that of the verdict.
 func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
-	unlock, err := s.svc.Lock(ctx)
+	unlock, err := s.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	}
 	first, crashed := r.State == records.Reserved, false
 	if first {
-		st, err := s.client.State(ctx)
+		st, err := s.keeper.State(ctx)
 		if err != nil {
 			return err
 		}
@@ -284,7 +284,7 @@ func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	if err := s.svc.host.here.RemoveImages(s.svc.Name); err != nil {
 		s.svc.host.log.Error("cannot remove a moved workload's images", "workload", s.svc.Name, "error", err)
 	}
-	s.rec = r
+	s.record = r
 	return nil
 }
 
@@ -302,7 +302,7 @@ func (s *Reservation) rootState() (alive bool, code *int, signal int) {
 		}
 		return &code
 	}
-	st, err := s.client.State(ctx)
+	st, err := s.keeper.State(ctx)
 	switch {
 	case err == nil && st.Pid == r.Pid && st.Exited:
 		return false, known(st.Known, st.Code), st.Signal
@@ -318,7 +318,7 @@ func (s *Reservation) rootState() (alive bool, code *int, signal int) {
 func (s *Reservation) Discard(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	unlock, err := s.svc.Lock(ctx)
+	unlock, err := s.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -348,7 +348,7 @@ func (s *Reservation) Discard(ctx context.Context) error {
 // Keep hands a tree that was a service on its source to this host's service manager, in the background. It is
 // called when the migration is confirmed. A tree that has crashed is started again. Idempotent.
 func (s *Reservation) Keep(ctx context.Context) error {
-	unlock, err := s.svc.Lock(ctx)
+	unlock, err := s.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -372,7 +372,7 @@ func (s *Reservation) Keep(ctx context.Context) error {
 	defer s.svc.host.local.Confirm(ctx, s.svc.Name, s.id)
 	r.Expected.IsDue = true
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
-		s.svc.KeepLocked(r)
+		s.svc.keepLocked(r)
 		return nil
 	}
 	r.Apply(s.svc.host.boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})

@@ -18,7 +18,7 @@ import (
 )
 
 // Wanted returns what the source must Supply, or nil if this host's files suffice.
-func (s *Reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
+func (s *Reservation) Wanted() *workerapi.Wanted { return s.record.Place.Wanted }
 
 // Update applies the output of SourceFiles.Mirror.
 func (s *Reservation) Update(ctx context.Context, in io.Reader) error {
@@ -56,7 +56,7 @@ func (s *Reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 			return mirror.Volume{}, nil, err
 		}
 		if d.Volume == nil {
-			return v, s.svc.host.here.SimilarRoot(s.rec.Spec), nil
+			return v, s.svc.host.here.SimilarRoot(s.record.Spec), nil
 		}
 		open := d.Volume.OpenAside
 		if old, has := resources.OutdatedOn(s.svc.host.here).Latest(d.Volume.Host); has && !d.Volume.File {
@@ -86,10 +86,10 @@ func (s *Reservation) Sync(ctx context.Context) error {
 	if err := s.List.Sync(ctx); err != nil || r.Cold != nil {
 		return err
 	}
-	return s.svc.WithLock(ctx, func() error {
+	return s.svc.withLock(ctx, func() error {
 		if r := s.svc.Record(); r.Migration == s.id && r.Role == migration.Target {
 			r.Flushed = true
-			s.svc.KeepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
+			s.svc.keepLocked(r) // if it cannot be saved, the files count as incomplete after a reboot
 		}
 		return nil
 	})

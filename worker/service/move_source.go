@@ -23,9 +23,9 @@ import (
 type Source struct {
 	svc    *Service
 	id     migration.ID
-	rec    records.Record // as it was acquired
+	record records.Record // as it was acquired
 	driver driver.Driver
-	client keeper.Keeper
+	keeper keeper.Keeper
 	opts   engine.Options
 	hold   engine.Hold
 	kept   keptPackets
@@ -54,7 +54,7 @@ func (h *Host) acquireFor(
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (h *Host) acquireFor(
 
 // sourceOf builds a Source from r, with its dump options and its keeper's hold.
 func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*Source, error) {
-	src := &Source{svc: svc, id: r.Migration, rec: r, driver: svc.host.driver(r.Spec), client: svc.host.here.Keeper(svc.Name).For(r.Migration)}
+	src := &Source{svc: svc, id: r.Migration, record: r, driver: svc.host.driver(r.Spec), keeper: svc.host.here.Keeper(svc.Name).For(r.Migration)}
 	if r.Cold != nil && r.IsSource() {
 		return src, nil
 	}
@@ -109,7 +109,7 @@ func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*Source, er
 		return nil, err
 	}
 	var err error
-	if src.hold, err = src.client.HoldOf(ctx, false); err != nil {
+	if src.hold, err = src.keeper.HoldOf(ctx, false); err != nil {
 		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", svc.Name, err)
 	}
 	if src.opts, err = svc.dumpOptions(ctx, r); err != nil {
@@ -118,22 +118,22 @@ func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*Source, er
 	return src, nil
 }
 
-func (src *Source) Tree() engine.Tree { return src.driver.Inspector.Trees(src.rec)[0] }
+func (src *Source) Tree() engine.Tree { return src.driver.Inspector.Trees(src.record)[0] }
 func (src *Source) Hold() engine.Hold { return src.hold }
 
-func (src *Source) Engine() engine.Engine { return src.svc.dumpEngine(src.client, src.rec) }
+func (src *Source) Engine() engine.Engine { return src.svc.dumpEngine(src.keeper, src.record) }
 
 func (src *Source) Options() engine.Options {
 	opts := src.opts
 	opts.External = driver.MergeExternal(opts.External, src.extras().programs.External())
 	// it may have mounted or unmounted something since it was acquired
-	if mounted, err := mounts.HostMountsOf(src.rec.Spec, src.rec.Pid); err == nil {
+	if mounted, err := mounts.HostMountsOf(src.record.Spec, src.record.Pid); err == nil {
 		opts.External = driver.MergeExternal(opts.External, mounts.ExternalHostMounts(mounted))
 	}
 	return opts
 }
 
-func (src *Source) group() cgroup.Group { return cgroup.Group(src.rec.Place.Cgroup) }
+func (src *Source) group() cgroup.Group { return cgroup.Group(src.record.Place.Cgroup) }
 
 func (src *Source) Freeze(ctx context.Context) error {
 	if err := src.group().Freeze(ctx); err != nil {
@@ -148,7 +148,7 @@ func (src *Source) Refreeze(ctx context.Context) (thawed bool, err error) {
 }
 
 func (src *Source) Thaw(ctx context.Context) error {
-	if err := src.client.Undo(ctx, src.Tree()); err != nil {
+	if err := src.keeper.Undo(ctx, src.Tree()); err != nil {
 		return err
 	}
 	return src.showState(ctx, workload.Migrating)
@@ -157,16 +157,16 @@ func (src *Source) Thaw(ctx context.Context) error {
 // Throttle prepares to limit the running tree's CPU time; see cgroup.NewThrottle. Unthrottle removes a throttle
 // that a dead worker left behind, but does not thaw the tree: Thaw does.
 func (src *Source) Throttle() (keeper.Throttle, error) {
-	return src.client.Throttle(src.Tree(), src.svc.host.log)
+	return src.keeper.Throttle(src.Tree(), src.svc.host.log)
 }
 
 // Unthrottle removes a throttle that a dead worker has left. It does not thaw the tree: Thaw does.
-func (src *Source) Unthrottle(before string) error { return src.client.Unthrottle(src.Tree(), before) }
+func (src *Source) Unthrottle(before string) error { return src.keeper.Unthrottle(src.Tree(), before) }
 
 // HoldChecks lets a running health check of a container end, and delays further ones until Return or Leave. Call it
 // once, shortly before the freeze.
 func (src *Source) HoldChecks(ctx context.Context) {
-	release := src.driver.Inspector.HoldChecks(ctx, src.svc.host.log, src.rec.Spec, src.rec.Place.Cgroup)
+	release := src.driver.Inspector.HoldChecks(ctx, src.svc.host.log, src.record.Spec, src.record.Place.Cgroup)
 	src.checks.Store(&release)
 }
 
@@ -205,7 +205,7 @@ func (src *Source) Return(ctx context.Context, epoch migration.Epoch) error {
 			r.Service.MarkReturn()
 		}
 		r.DropAdded()
-		s, err := src.client.State(ctx)
+		s, err := src.keeper.State(ctx)
 		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && resources.GonePid(r.Pid) {
 			if abandoned {
 				r.GiveUp()
@@ -216,7 +216,7 @@ func (src *Source) Return(ctx context.Context, epoch migration.Epoch) error {
 		if err := src.Unfence(ctx); err != nil {
 			return err
 		}
-		if err := src.client.Undo(ctx, r.Tree()); err != nil {
+		if err := src.keeper.Undo(ctx, r.Tree()); err != nil {
 			return err
 		}
 		if abandoned {
@@ -225,7 +225,7 @@ func (src *Source) Return(ctx context.Context, epoch migration.Epoch) error {
 			}
 		}
 		src.svc.host.here.SweepPrograms(ctx, *r)
-		return src.client.Forget(ctx)
+		return src.keeper.Forget(ctx)
 	}, "give back")
 }
 
@@ -257,7 +257,7 @@ func (src *Source) Leave(ctx context.Context, final migration.FinalState) error 
 			if err := src.svc.host.here.Store.Put(*r); err != nil { // save the lock's name before Forget loses it
 				return err
 			}
-			if err := src.client.Forget(ctx); err != nil {
+			if err := src.keeper.Forget(ctx); err != nil {
 				return err
 			}
 			r.Raise(r.Epoch + 1)
@@ -265,7 +265,7 @@ func (src *Source) Leave(ctx context.Context, final migration.FinalState) error 
 			// The tree is stopped by a signal, so it no longer needs the freezer.
 			return src.group().Thaw(ctx)
 		}
-		if err := src.svc.unlockDead(ctx, src.client, *r); err != nil {
+		if err := src.svc.unlockDead(ctx, src.keeper, *r); err != nil {
 			return err
 		}
 		src.svc.host.here.CacheRoot(*r)
@@ -307,13 +307,13 @@ func (src *Source) Keep(ctx context.Context, images string) error {
 	if err != nil {
 		return err
 	}
-	return src.svc.WithLock(ctx, func() error { return src.svc.disarmFencedLocked(ctx) })
+	return src.svc.withLock(ctx, func() error { return src.svc.disarmFencedLocked(ctx) })
 }
 
 // settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later
 // calls do nothing.
 func (src *Source) settle(ctx context.Context, f func(*records.Record) error, what string) error {
-	unlock, err := src.svc.Lock(ctx)
+	unlock, err := src.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -332,15 +332,15 @@ func (src *Source) settle(ctx context.Context, f func(*records.Record) error, wh
 }
 
 // Memory opens the memory of a tree that is held by a lazy dump (engine.DumpRequest.Lazy). The caller closes it.
-func (src *Source) Memory() (track.Memory, error) { return src.client.OpenMemory(src.Tree()) }
+func (src *Source) Memory() (track.Memory, error) { return src.keeper.OpenMemory(src.Tree()) }
 
 // Paused reports whether the tree was waiting for `drover continue` when it was acquired.
-func (src *Source) Paused() bool { return src.rec.Before == workload.Stopped }
+func (src *Source) Paused() bool { return src.record.Before == workload.Stopped }
 
 // Disarm stops the service manager of an adopted tree from restarting it here, even after a reboot, and from
 // killing it for being paused. The tree keeps running. Return undoes this; Leave does not. Idempotent.
 func (src *Source) Disarm(ctx context.Context) error {
-	unlock, err := src.svc.Lock(ctx)
+	unlock, err := src.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}

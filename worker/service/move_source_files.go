@@ -49,12 +49,12 @@ func (src *Source) closeExtras() {
 // Subject returns what a capture of the tree needs, except for a tracker.
 func (src *Source) Subject() capture.Subject {
 	s := capture.Subject{
-		Tree: src.Tree(), Engine: src.Engine(), OpenMemory: src.client.OpenMemory, Files: src.dirsOfPass, Writers: src.writers,
+		Tree: src.Tree(), Engine: src.Engine(), OpenMemory: src.keeper.OpenMemory, Files: src.dirsOfPass, Writers: src.writers,
 		Log: src.svc.host.log.With("workload", src.svc.Name),
 	}
-	if src.rec.Spec.Traits().OwnTmpfs && src.rec.Cold == nil {
+	if src.record.Spec.Traits().OwnTmpfs && src.record.Cold == nil {
 		s.Tmpfs = func() ([]files.OpenedTmpfs, error) {
-			mounted, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
+			mounted, err := src.driver.Inspector.Tmpfs(src.record, src.opts)
 			return mounted, errs.Wrap(err, "inspect what service %s has mounted", src.svc.Name)
 		}
 	}
@@ -65,7 +65,7 @@ func (src *Source) Subject() capture.Subject {
 // host sees what was written to them.
 func (src *Source) Dirs() (files.List, error) {
 	extra, list := src.extras(), src.files().In(src.commonVolumes())
-	if extra.programs != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
+	if extra.programs != nil && !src.record.Spec.Traits().OwnOutput { // only for the programs in it
 		list = append(list, files.OutputDir(src.svc.host.here.Store.Output(src.svc.Name)))
 	}
 	for i := range list {
@@ -78,7 +78,7 @@ func (src *Source) Dirs() (files.List, error) {
 		d.Opener = func() (*os.File, error) { return files.Duplicate(extra.root) }
 		list = append(list, d)
 	}
-	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), extra.programs.Check())
+	return list, cmp.Or(files.SyncShared(src.record.Place.Volumes), extra.programs.Check())
 }
 
 // dirsOfPass is Dirs with the host's local files that go with the tree.
@@ -96,9 +96,9 @@ func (src *Source) dirsOfPass(ctx context.Context, when mirror.When) (files.List
 // that the target wants. For a target that cannot take any, conn is nil: it then fails if the tree needs some.
 func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
 	if conn == nil {
-		return src.svc.host.local.MayGoWithout(ctx, src.rec, target)
+		return src.svc.host.local.MayGoWithout(ctx, src.record, target)
 	}
-	picker, err := src.svc.host.local.Offer(ctx, src.rec, conn)
+	picker, err := src.svc.host.local.Offer(ctx, src.record, conn)
 	src.mu.Lock()
 	defer src.mu.Unlock()
 	src.extra.local = picker
@@ -108,8 +108,8 @@ func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWr
 // Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
 // Mirror.
 func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
-	switch t := src.rec.Spec.Traits(); {
-	case src.rec.Spec.IsContainer(), w.Root && !t.Sandboxed:
+	switch t := src.record.Spec.Traits(); {
+	case src.record.Spec.IsContainer(), w.Root && !t.Sandboxed:
 		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.svc.Name)
 	case !t.OwnOutput:
 		if err := os.MkdirAll(src.svc.host.here.Store.Output(src.svc.Name), 0o700); err != nil {
@@ -119,11 +119,11 @@ func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
 	var root *os.File
 	var prepared *programs.Prepared
 	var err error
-	if src.rec.Cold == nil {
-		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.rec), src.svc.host.here.Store.Output(src.svc.Name), w.Programs)
+	if src.record.Cold == nil {
+		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.record), src.svc.host.here.Store.Output(src.svc.Name), w.Programs)
 	}
-	if err == nil && w.Root && src.rec.Place.Root == "" {
-		root, err = mounts.RootOf(src.rec.Pid)
+	if err == nil && w.Root && src.record.Place.Root == "" {
+		root, err = mounts.RootOf(src.record.Pid)
 	}
 	if err != nil {
 		prepared.Close()
@@ -143,10 +143,10 @@ func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
 // is sent. It fails with errs.Conflict if dirs omits one that arrived here with the tree. Idempotent.
 func (src *Source) AddFound(ctx context.Context, dirs []string) error {
 	dirs, err := src.withStaying(dirs)
-	if err != nil || slices.Equal(src.rec.Spec.Found(), dirs) {
+	if err != nil || slices.Equal(src.record.Spec.Found(), dirs) {
 		return err
 	}
-	unlock, err := src.svc.Lock(ctx)
+	unlock, err := src.svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -161,21 +161,21 @@ func (src *Source) AddFound(ctx context.Context, dirs []string) error {
 	if err := src.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
-	src.rec = r
+	src.record = r
 	return nil
 }
 
 // CheckNamed fails unless the tree has the named volumes that the target expects.
-func (src *Source) CheckNamed(want []workload.Volume) error { return src.rec.CheckNamed(want) }
+func (src *Source) CheckNamed(want []workload.Volume) error { return src.record.CheckNamed(want) }
 
 // SendImage makes sure that the target has the container's image, and reports whether it had to be sent.
 func (src *Source) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
-	return src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Image, conn)
+	return src.driver.Source.Send(ctx, src.svc.host.here, src.record, driver.Image, conn)
 }
 
 // SendRecords sends the container's records and returns once the target's manager is waiting for the tree. That
 // manager stays locked until the verdict. Call it once, after Disarm.
 func (src *Source) SendRecords(ctx context.Context, conn io.ReadWriter) error {
-	_, err := src.driver.Source.Send(ctx, src.svc.host.here, src.rec, driver.Records, conn)
+	_, err := src.driver.Source.Send(ctx, src.svc.host.here, src.record, driver.Records, conn)
 	return err
 }

@@ -16,7 +16,7 @@ import (
 //
 // It blocks the tree's address without touching its sockets.
 func (src *Source) Fence(ctx context.Context) error {
-	return src.svc.host.here.Address(src.rec.Spec).Fence(ctx)
+	return src.svc.host.here.Address(src.record.Spec).Fence(ctx)
 }
 
 // Unfence unblocks the address and announces it. It is idempotent. An abandoned tree stays fenced, because its address is another host's by now.
@@ -26,8 +26,8 @@ func (src *Source) Unfence(ctx context.Context) error {
 	}
 	host := src.svc.host.here.AddressHost()
 	host.Reachable = src.kept.resume
-	at := host.Of(src.rec.Spec)
-	if path := at.NetNS(); path != "" && !rootLives(src.rec) {
+	at := host.Of(src.record.Spec)
+	if path := at.NetNS(); path != "" && !rootLives(src.record) {
 		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -41,17 +41,17 @@ func (src *Source) Unfence(ctx context.Context) error {
 //
 // It holds back new connections until the gate is opened.
 func (src *Source) Shut() *sockets.Gate {
-	return src.svc.shutGate(src.rec, src.rec.Spec.Address == "", sockets.Bridged{})
+	return src.svc.shutGate(src.record, src.record.Spec.Address == "", sockets.Bridged{})
 }
 
 // ShutInSet is Shut for a member of a set, whose local clients move too. It does not count on closed connections to
 // finish on this host.
 func (src *Source) ShutInSet(b sockets.Bridged) *sockets.Gate {
-	return src.svc.shutGate(src.rec, false, b)
+	return src.svc.shutGate(src.record, false, b)
 }
 
 // Committed turns away new clients of the old address. It is called from COMMIT on. Idempotent.
-func (src *Source) Committed() error { return src.driver.Source.Committed(src.rec) }
+func (src *Source) Committed() error { return src.driver.Source.Committed(src.record) }
 
 // Datagrams describes the UDP datagrams that wait here so far.
 func (src *Source) Datagrams() queue.Datagrams { return src.kept.datagrams() }
@@ -64,21 +64,21 @@ func (src *Source) TakeBack() error {
 	if src.kept.expectsBurst() {
 		src.svc.host.here.GrowUDPBuffers(src.svc.Name, src.group())
 	}
-	return src.driver.Source.TakeBack(src.rec)
+	return src.driver.Source.TakeBack(src.record)
 }
 
 // Divert prepares to make the tree's packets wait during the pause: on the target in a cluster network, and here in a
 // shared segment. It returns nil if they cannot wait. The caller ends the diversion.
 func (src *Source) Divert(target string) (Diversion, error) {
 	log := src.svc.host.log.With("workload", src.svc.Name)
-	if at, ok := address.QueuePlace(src.svc.host.here.Address(src.rec.Spec)); ok {
+	if at, ok := address.QueuePlace(src.svc.host.here.Address(src.record.Spec)); ok {
 		q, err := src.kept.openQueue(at, log)
 		if q == nil {
 			return nil, err
 		}
 		return q, nil
 	}
-	addr, ok := src.rec.Spec.Routed()
+	addr, ok := src.record.Spec.Routed()
 	if !ok || src.svc.host.here.Router == nil {
 		return nil, nil //nolint:nilnil // its packets cannot wait
 	}

@@ -23,7 +23,7 @@ func TestASourceDoesNotLeaveWhileItsServiceCannotBeDisarmed(t *testing.T) {
 	if err := store.Put(r); err != nil {
 		t.Fatal(err)
 	}
-	src := &Source{svc: h.service("db"), id: r.Migration, rec: r}
+	src := &Source{svc: h.service("db"), id: r.Migration, record: r}
 	for attempt := 1; attempt <= 2; attempt++ {
 		if err := src.Leave(t.Context(), migration.Dead); err == nil || !strings.Contains(err.Error(), "from being started again") {
 			t.Fatalf("attempt %d: %v", attempt, err)

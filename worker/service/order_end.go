@@ -34,7 +34,7 @@ func (svc *Service) endTree(
 ) error {
 	o := &ending{svc: svc, signal: sig, kills: grace > 0 || sig == unix.SIGKILL}
 	o.Limit = cmp.Or(max(grace, 0), svc.host.stopLimit)
-	if err := svc.WithLock(ctx, func() error { return svc.beginEndLocked(ctx, o, prepare) }); err != nil {
+	if err := svc.withLock(ctx, func() error { return svc.beginEndLocked(ctx, o, prepare) }); err != nil {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // a half-stopped tree would get no restore points and no restart
@@ -79,15 +79,15 @@ func (svc *Service) beginEndLocked(ctx context.Context, o *ending, prepare func(
 		o.signal, o.kills, o.Limit = unix.SIGKILL, true, time.Nanosecond
 	}
 	r.Stopping = records.ByOrder
-	o.svc.KeepLocked(r)
+	o.svc.keepLocked(r)
 	if err := svc.disarmForEndLocked(ctx, &r, runsAsUnit && o.signal != unix.SIGKILL); err != nil {
 		r.Apply(svc.host.boot, restart.StopFailed{})
-		o.svc.KeepLocked(r)
+		o.svc.keepLocked(r)
 		o.svc.supervise()
 		return err
 	}
 	o.svc.setStopping(r.OutputHeld && r.State == workload.Running)
-	o.BySystemd, o.exit, o.number = runsAsUnit, o.svc.Exited(), o.svc.endOrders.Add(1)
+	o.BySystemd, o.exit, o.number = runsAsUnit, o.svc.exitChannel(), o.svc.endOrders.Add(1)
 	if r.Kept != nil { // its dump holds it, and would keep even a killed tree from ending
 		return svc.endKept(ctx, r)
 	}
@@ -123,7 +123,7 @@ func (svc *Service) askManagerLocked(ctx context.Context, o *ending) (runsAsUnit
 	if o.Settings = settings; err != nil || !r.Service.IsPlainUnit() {
 		return false, err
 	}
-	if !o.svc.Filling.Load() { // systemd may be yet to take over a tree that has just arrived
+	if !o.svc.filling.Load() { // systemd may be yet to take over a tree that has just arrived
 		_ = o.svc.rearmLocked(ctx) // if it does not, the tree gets the unit's signal
 	}
 	return r.Service.Owns(ctx, r.Pid)
@@ -189,7 +189,7 @@ func (svc *Service) takeBackEnd(ctx context.Context, o *ending, told bool) {
 	if ctx.Err() != nil {
 		return
 	}
-	_ = o.svc.WithLock(ctx, func() error { // it fails only if the worker ends
+	_ = o.svc.withLock(ctx, func() error { // it fails only if the worker ends
 		r := o.svc.Record()
 		isSameTree := sameTree(o.Tree)(&r) == nil
 		if !isSameTree || r.Stopping != records.ByOrder || o.svc.endOrders.Load() != o.number {
@@ -197,7 +197,7 @@ func (svc *Service) takeBackEnd(ctx context.Context, o *ending, told bool) {
 		}
 		startable := r.Service.Name != "" || r.Spec.Traits().Sandboxed
 		r.Apply(svc.host.boot, restart.StopFailed{MayStillEnd: told && startable})
-		o.svc.KeepLocked(r)
+		o.svc.keepLocked(r)
 		o.svc.setStopping(false)
 		return nil
 	})
@@ -207,7 +207,7 @@ func (svc *Service) takeBackEnd(ctx context.Context, o *ending, told bool) {
 // killTree ends what is left of a tree. What systemd runs afterwards, such as ExecStopPost=, gets the usual time.
 func (svc *Service) killTree(ctx context.Context, o *ending) error {
 	o.kills, o.Began, o.Limit = false, time.Now(), 0
-	return o.svc.WithLock(ctx, func() (err error) {
+	return o.svc.withLock(ctx, func() (err error) {
 		r := o.svc.Record()
 		if r.Pid != o.Tree.Pid || r.Birth != o.Tree.Birth {
 			return nil // another tree by now
@@ -235,7 +235,7 @@ func (svc *Service) finishUnit(ctx context.Context, o *ending) error {
 		}
 	}
 	for o.Tree.Service.IsDisarmedForStop() {
-		err := o.svc.WithLock(ctx, func() error {
+		err := o.svc.withLock(ctx, func() error {
 			r := o.svc.Record()
 			if r.Birth != o.Tree.Birth || !r.HasEnded() {
 				return nil

@@ -18,7 +18,7 @@ func (h *Host) release(ctx context.Context, name string, epoch migration.Epoch) 
 		return err
 	}
 	h.Filled(name)
-	return svc.WithLock(ctx, func() error {
+	return svc.withLock(ctx, func() error {
 		r := svc.Record()
 		if err := mayOwn(r, epoch, "release"); err != nil {
 			return err

@@ -22,7 +22,7 @@ func (h *Host) StartAgain(ctx context.Context, name string, epoch migration.Epoc
 		return workload.Status{}, err
 	}
 	began := time.Now()
-	if err := svc.WithLock(ctx, func() error { return svc.startAgainLocked(ctx, epoch) }); err != nil {
+	if err := svc.withLock(ctx, func() error { return svc.startAgainLocked(ctx, epoch) }); err != nil {
 		return workload.Status{}, err
 	}
 	svc.supervise()

@@ -31,7 +31,7 @@ func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 		return workload.Status{}, err
 	}
 	svc := h.service(spec.Name)
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}

@@ -31,8 +31,8 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 	if err != nil {
 		return workload.Status{}, err
 	}
-	if err = svc.endTree(ctx, unix.Signal(signal), grace, forGood); err == nil && svc.Unsaved() {
-		err = svc.WithLock(ctx, func() error { return svc.CheckStaysDownLocked() })
+	if err = svc.endTree(ctx, unix.Signal(signal), grace, forGood); err == nil && svc.isUnsaved() {
+		err = svc.withLock(ctx, func() error { return svc.checkStaysDownLocked() })
 	}
 	return svc.Status(), err
 }
@@ -69,12 +69,12 @@ func (h *Host) remove(ctx context.Context, name string, force bool) error {
 		h.dropFailedLog(name) // a restore that has failed leaves nothing else
 		return err
 	}
-	if force && (svc.Record().Alive() || !svc.Unsaved()) { // on a full disk, removing its output frees space for its record
+	if force && (svc.Record().Alive() || !svc.isUnsaved()) { // on a full disk, removing its output frees space for its record
 		if err := svc.endTree(ctx, unix.SIGKILL, time.Millisecond, forGood); err != nil {
 			return err
 		}
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}

@@ -26,7 +26,7 @@ func (h *Host) update(ctx context.Context, spec workload.Spec, epoch migration.E
 	var was records.Record
 	var next workload.Spec
 	restarts := false
-	err = svc.WithLock(ctx, func() (err error) {
+	err = svc.withLock(ctx, func() (err error) {
 		was = svc.Record()
 		if err := mayOwn(was, epoch, "update"); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (svc *Service) restartAs(ctx context.Context, was records.Record, next work
 	}
 	svc.awaitSteady(ctx, &was, began)
 	var failed *workload.End
-	err := svc.WithLock(ctx, func() error {
+	err := svc.withLock(ctx, func() error {
 		r := svc.Record()
 		if failed = cmp.Or(r.End, r.Last); !failed.Failed() || failed.At.Before(began) {
 			failed = nil

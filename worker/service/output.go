@@ -17,7 +17,7 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 	if err != nil {
 		return err
 	}
-	exit, r := svc.Exited(), svc.Record()
+	exit, r := svc.exitChannel(), svc.Record()
 	if !r.Alive() {
 		exit = nil
 	}

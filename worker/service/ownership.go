@@ -30,7 +30,7 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 	if err != nil {
 		return err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 		}
 		if r = svc.Record(); !r.Outlived {
 			r.Outlived = true
-			svc.KeepLocked(r)
+			svc.keepLocked(r)
 		}
 		return nil
 	}
@@ -65,7 +65,7 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
 	r.Outlived = true
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
 	return svc.disarmFencedLocked(ctx)
@@ -79,7 +79,7 @@ func (h *Host) Relinquish(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch)
 		return workload.Status{}, err
 	}
 	svc := h.service(name)
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}

@@ -37,7 +37,7 @@ func (svc *Service) abandonLocked(ctx context.Context, r records.Record) error {
 
 // killAbandoned kills a source tree whose workload has moved on to epoch, and waits until its session has ended.
 func (svc *Service) killAbandoned(ctx context.Context, epoch migration.Epoch) error {
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	if exit != nil && !closedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "the copy of service %s has not ended after SIGKILL", name)
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 
 // killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
 func (svc *Service) killCopy(ctx context.Context, epoch migration.Epoch) (exit <-chan struct{}, err error) {
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +68,9 @@ func (svc *Service) killCopy(ctx context.Context, epoch migration.Epoch) (exit <
 		return nil, err
 	}
 	if r.Kept != nil {
-		return svc.Exited(), svc.endKept(ctx, r)
+		return svc.exitChannel(), svc.endKept(ctx, r)
 	}
-	return svc.Exited(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
+	return svc.exitChannel(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 
 // isCopy checks that r is only a leftover of a workload that another host owns at epoch.

@@ -27,10 +27,10 @@ const retryEvery = time.Second
 type Service struct {
 	Name string
 
-	// Filling says that the tree was restored lazily, and still lacks some of its memory.
-	Filling atomic.Bool
-	// MayBeArmed says that the record has the service as disarmed, and its manager has yet to confirm that to this worker.
-	MayBeArmed atomic.Bool
+	// filling says that the tree was restored lazily, and still lacks some of its memory.
+	filling atomic.Bool
+	// mayBeArmed says that the record has the service as disarmed, and its manager has yet to confirm that to this worker.
+	mayBeArmed atomic.Bool
 
 	host    *Host
 	lock    chan struct{} // has an element while somebody changes the workload or its record
@@ -63,8 +63,8 @@ func newService(h *Host, name string) *Service {
 	return &Service{Name: name, host: h, lock: make(chan struct{}, 1), treeLock: semaphore.NewWeighted(allReaders)}
 }
 
-// Lock acquires the right to change the workload and its record. It fails if ctx ends first.
-func (svc *Service) Lock(ctx context.Context) (unlock func(), err error) {
+// acquireLock acquires the right to change the workload and its record. It fails if ctx ends first.
+func (svc *Service) acquireLock(ctx context.Context) (unlock func(), err error) {
 	select {
 	case svc.lock <- struct{}{}:
 		return func() { <-svc.lock }, nil
@@ -73,9 +73,9 @@ func (svc *Service) Lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-// WithLock calls f under the workload's lock.
-func (svc *Service) WithLock(ctx context.Context, f func() error) error {
-	unlock, err := svc.Lock(ctx)
+// withLock calls f under the workload's lock.
+func (svc *Service) withLock(ctx context.Context, f func() error) error {
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,24 +86,24 @@ func (svc *Service) WithLock(ctx context.Context, f func() error) error {
 // Record returns a copy of the workload's record.
 func (svc *Service) Record() records.Record { return svc.host.here.Store.Get(svc.Name) }
 
-// NewTree notes that the workload has a new process tree. The caller closes the channel once it has recorded that
+// newTree notes that the workload has a new process tree. The caller closes the channel once it has recorded that
 // tree's exit.
-func (svc *Service) NewTree() chan struct{} {
+func (svc *Service) newTree() chan struct{} {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	svc.exited = make(chan struct{})
 	return svc.exited
 }
 
-// Exited returns a channel that is closed once the exit of the latest tree is recorded. It is nil before NewTree.
-func (svc *Service) Exited() <-chan struct{} {
+// exitChannel returns a channel that is closed once the exit of the latest tree is recorded. It is nil before NewTree.
+func (svc *Service) exitChannel() <-chan struct{} {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	return svc.exited
 }
 
-// SetTrouble sets the ongoing problem shown in the workload's status. "" clears it.
-func (svc *Service) SetTrouble(what string) {
+// setTrouble sets the ongoing problem shown in the workload's status. "" clears it.
+func (svc *Service) setTrouble(what string) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	switch {

@@ -96,7 +96,7 @@ func (svc *Service) Status() workload.Status {
 	if r.State == workload.Stopped {
 		s.KeepStopped = r.KeepStopped
 	}
-	s.OutputHeld, s.Filling = r.OutputHeld, svc.Filling.Load()
+	s.OutputHeld, s.Filling = r.OutputHeld, svc.filling.Load()
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
 	var pids []int
@@ -128,7 +128,7 @@ func (h *Host) Brief(name string) workload.Status {
 	if err != nil {
 		return workload.Status{}
 	}
-	filling := svc.Filling.Load() // first: it is cleared after the tree's end is recorded
+	filling := svc.filling.Load() // first: it is cleared after the tree's end is recorded
 	r := svc.Record()
 	again := r.Armed(h.boot) || r.IsSource() && r.Cold != nil // a rollback starts another tree, which needs the lease
 	return workload.Status{

@@ -6,9 +6,9 @@ import (
 	"drover/worker/records"
 )
 
-// KeepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then
+// keepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then
 // the host promises nothing that rests on r: see mayStart. The caller holds the lock.
-func (svc *Service) KeepLocked(r records.Record) {
+func (svc *Service) keepLocked(r records.Record) {
 	err := svc.host.here.Store.Keep(r)
 	if err == nil || svc.unsaved.Swap(true) {
 		return
@@ -16,7 +16,7 @@ func (svc *Service) KeepLocked(r records.Record) {
 	svc.host.here.Log.Error("a workload's state could not be saved; retrying", "workload", svc.Name, "error", err)
 	svc.host.inBackground(func() {
 		for saved := false; !saved && wait.Sleep(svc.host.ctx, retryEvery); { // there is no event to wait for
-			_ = svc.WithLock(svc.host.ctx, func() error {
+			_ = svc.withLock(svc.host.ctx, func() error {
 				saved = svc.saveLocked() == nil
 				svc.unsaved.Store(!saved)
 				return nil
@@ -42,12 +42,12 @@ func (svc *Service) mayStart(r records.Record) bool {
 // isUnconfirmed reports whether only a disarming that MayBeArmed doubts keeps r's service from starting.
 func (svc *Service) isUnconfirmed(r records.Record) bool {
 	r.Service.MarkReturn()
-	return svc.MayBeArmed.Load() && r.Armed(svc.host.boot)
+	return svc.mayBeArmed.Load() && r.Armed(svc.host.boot)
 }
 
-// CheckStaysDownLocked fails while its manager or the next worker might start a workload that this one has stopped. The
+// checkStaysDownLocked fails while its manager or the next worker might start a workload that this one has stopped. The
 // caller holds the lock.
-func (svc *Service) CheckStaysDownLocked() error {
+func (svc *Service) checkStaysDownLocked() error {
 	if r := svc.Record(); svc.isUnconfirmed(r) {
 		return errs.New(errs.Failed, "service %s has ended, but may start again until %s answers on its host", svc.Name, r.Service.Manager).
 			WithNext("repeat the command when it does; drover show %s has its error", svc.Name)
@@ -60,5 +60,5 @@ func (svc *Service) CheckStaysDownLocked() error {
 		WithNext("make room in %s on that host, and repeat the command", svc.host.here.Store.Dir())
 }
 
-// Unsaved reports whether KeepLocked is still trying to save the record.
-func (svc *Service) Unsaved() bool { return svc.unsaved.Load() }
+// isUnsaved reports whether KeepLocked is still trying to save the record.
+func (svc *Service) isUnsaved() bool { return svc.unsaved.Load() }

@@ -42,7 +42,7 @@ func (h *Host) restoreAs(
 		return workload.Status{}, err
 	}
 	svc := h.service(name)
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
@@ -161,9 +161,9 @@ func (h *Host) restoreAs(
 		r.Service.MarkReturn()
 		return nil
 	}
-	svc.Filling.Store(m.Point && !m.FilesOnly)
+	svc.filling.Store(m.Point && !m.FilesOnly)
 	if err := svc.replaceTreeLocked(ctx, old, r, begin); err != nil {
-		svc.Filling.Store(false)
+		svc.filling.Store(false)
 		svc.putBackLocked(old, disarmed)
 		err = errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, err)
 		if old.Listed() && !m.Point { // a recovery has its own advice

@@ -23,7 +23,7 @@ func (h *Host) reconcile(ctx context.Context) error {
 	}
 	for _, r := range h.here.Store.All() {
 		svc := h.service(r.Spec.Name)
-		if err := svc.WithLock(ctx, func() error { return svc.reconcileLocked(ctx) }); err != nil {
+		if err := svc.withLock(ctx, func() error { return svc.reconcileLocked(ctx) }); err != nil {
 			h.log.Error("cannot determine a workload's state", "workload", r.Spec.Name, "error", err)
 		}
 	}
@@ -56,7 +56,7 @@ func (svc *Service) reconcileLocked(ctx context.Context) error {
 		r.Apply(svc.host.boot, restart.LostInReboot{Now: time.Now().UTC(), Abandoned: r.IsAbandoned()})
 		r.Pid = 0 // the rest stays, because its migration may still call Vacate
 		svc.host.log.Error("a workload was lost when its host went down", "workload", svc.Name)
-		svc.KeepLocked(r)
+		svc.keepLocked(r)
 		return nil
 	case r.State == workload.Starting:
 		return svc.reconcileStarting(ctx, r)

@@ -213,7 +213,7 @@ func (h *Host) unlessBusy(ctx context.Context, r records.Record, f func(context.
 	locking, cancel := context.WithTimeout(ctx, host.DriftEvery/4)
 	defer cancel()
 	svc := h.service(r.Spec.Name)
-	unlock, busy := svc.Lock(locking)
+	unlock, busy := svc.acquireLock(locking)
 	if busy != nil {
 		return nil // the next call tries again
 	}
@@ -264,7 +264,7 @@ func (svc *Service) addProjectLocked(ctx context.Context) error {
 	if err := svc.host.driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return err
 	}
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 	if svc.host.projectAsked == nil {
 		svc.host.projectAsked = map[string]bool{}
 	}

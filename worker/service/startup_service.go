@@ -20,8 +20,8 @@ func (svc *Service) checkServiceLocked(ctx context.Context) records.Record {
 	r := svc.Record()
 	if err != nil {
 		svc.host.log.Error("a service could not be disarmed; retrying", "workload", svc.Name, "error", err)
-		svc.MayBeArmed.Store(true)
-		svc.SetTrouble("it is not known to be kept from starting: " + err.Error())
+		svc.mayBeArmed.Store(true)
+		svc.setTrouble("it is not known to be kept from starting: " + err.Error())
 		svc.host.inBackground(func() { svc.repeatCheck(svc.host.ctx, r) })
 	}
 	return r
@@ -29,13 +29,13 @@ func (svc *Service) checkServiceLocked(ctx context.Context) records.Record {
 
 // repeatCheck calls agreeLocked until it succeeds, or until a start or another migration has taken over from was.
 func (svc *Service) repeatCheck(ctx context.Context, was records.Record) {
-	for svc.MayBeArmed.Load() && wait.Sleep(ctx, retryEvery) { // there is no event to wait for
-		_ = svc.WithLock(ctx, func() error { // it fails only if the worker ends
+	for svc.mayBeArmed.Load() && wait.Sleep(ctx, retryEvery) { // there is no event to wait for
+		_ = svc.withLock(ctx, func() error { // it fails only if the worker ends
 			r := svc.Record()
 			takenOver := !r.HasEnded() && (r.Epoch != was.Epoch || r.Migration != was.Migration)
 			if takenOver || svc.agreeLocked(ctx) == nil {
-				svc.MayBeArmed.Store(false)
-				svc.SetTrouble("")
+				svc.mayBeArmed.Store(false)
+				svc.setTrouble("")
 			}
 			return nil
 		})
@@ -51,7 +51,7 @@ func (svc *Service) agreeLocked(ctx context.Context) error {
 	}
 	switch do := r.Apply(svc.host.boot, restart.ServiceInspected{HasPin: s.HasPin(), HasDropIn: s.HasDropIn()}); do {
 	case restart.Save:
-		svc.KeepLocked(r)
+		svc.keepLocked(r)
 	case restart.Disarm, restart.DisarmAndStop:
 		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 		defer cancel()

@@ -41,7 +41,7 @@ func (svc *Service) afterSoftRebootLocked(ctx context.Context) {
 	if err != nil {
 		svc.host.log.Error("cannot remove what a soft reboot has left of a workload", "workload", svc.Name, "error", err)
 	}
-	svc.KeepLocked(ofEarlierBoot(r, svc.host.boot))
+	svc.keepLocked(ofEarlierBoot(r, svc.host.boot))
 }
 
 // keepSurvivor goes on with a tree that has survived a soft reboot.
@@ -51,7 +51,7 @@ func (svc *Service) keepSurvivor(ctx context.Context, r records.Record) {
 			svc.host.log.Warn("a service that has survived a soft reboot cannot be restarted", "workload", svc.Name, "error", err)
 		}
 	}
-	svc.KeepLocked(r)
+	svc.keepLocked(r)
 }
 
 // ofEarlierBoot returns r without any mention of the present boot.

@@ -100,7 +100,7 @@ func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
 	if !h.HoldsOutput(name) {
 		return nil
 	}
-	unlock, err := svc.Lock(ctx)
+	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func (h *Host) lockAndRepair(ctx context.Context, what, name string, repair func
 	soon, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	svc := h.service(name)
-	if err := svc.WithLock(soon, func() error { return repair(svc.Record()) }); err != nil {
+	if err := svc.withLock(soon, func() error { return repair(svc.Record()) }); err != nil {
 		return []reason.Reason{host.Unrepaired(what+" of "+name, err)}
 	}
 	return nil

@@ -32,7 +32,7 @@ func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
 
 	e := h.service("db")
 	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
-	must(e.WithLock(t.Context(), func() error { e.KeepLocked(r); return nil }))
+	must(e.withLock(t.Context(), func() error { e.keepLocked(r); return nil }))
 	st, err := h.Stop(t.Context(), "db", 0, 0)
 	if relinquished := h.Relinquish(t.Context(), "db"); err == nil || relinquished == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
 		t.Errorf("unsaved, the stop says %v, relinquishing %v, and the status %+v", err, relinquished, st)
@@ -59,7 +59,7 @@ func TestAFailedStartIsUndoneThoughThatCannotBeSaved(t *testing.T) {
 	next := records.Record{Spec: old.Spec, State: workload.Starting, Epoch: 2, Boot: old.Boot}
 	home, aside := store.Home("db"), filepath.Join(store.Dir(), "aside")
 	e := h.service("db")
-	err = e.WithLock(t.Context(), func() error {
+	err = e.withLock(t.Context(), func() error {
 		return e.replaceTreeLocked(t.Context(), old, next, func(context.Context, *records.Record, *resources.Undo) error {
 			return errors.Join(os.Rename(home, aside), os.WriteFile(home, nil, 0o600)) // nothing can be saved below a file
 		})
