@@ -31,6 +31,7 @@ import (
 	"drover/worker/network/routed"
 	"drover/worker/points"
 	"drover/worker/prepare"
+	"drover/worker/protection"
 	"drover/worker/service"
 )
 
@@ -52,8 +53,8 @@ type Agent struct {
 	journal      *journal.Journal
 	generation   *generation.Gate
 	past         []journal.Record
-	guard        *points.Guard // takes restore points of local trees
-	pointStore   *points.Store // stores other hosts' restore points
+	guard        *protection.Guard // takes restore points of local trees
+	pointStore   *points.Store     // stores other hosts' restore points
 	backups      backupStore
 	images       func() error // releases the image directory
 	nice         *pace.Nice   // lowers the worker's priority while it copies

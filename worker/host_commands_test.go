@@ -6,7 +6,7 @@ import (
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/points"
+	"drover/worker/protection"
 )
 
 // oneTree is a host's workloads: one, in some state.
@@ -24,7 +24,7 @@ func TestAHostRefusesCommandsWhileATreeLivesOrIfItIsToldTo(t *testing.T) {
 	for state, may := range map[workload.State]bool{
 		workload.Running: false, workload.Stopped: false, workload.HeldState: false, workload.Exited: true,
 	} {
-		a := &Agent{workloadCalls: oneTree{state: state}, guard: &points.Guard{}}
+		a := &Agent{workloadCalls: oneTree{state: state}, guard: &protection.Guard{}}
 		if err := a.objectToCommand(); (err == nil) != may {
 			t.Errorf("with a tree that is %s: %v", state, err)
 		}

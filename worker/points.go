@@ -17,6 +17,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/network/address"
 	"drover/worker/points"
+	"drover/worker/protection"
 )
 
 // openPoints opens the store for the restore points of other hosts.
@@ -33,8 +34,8 @@ func (a *Agent) openPoints() (err error) {
 
 // newGuard returns the guard that takes restore points. It may be called before the agent's other parts exist, because
 // the guard uses them only once it is told to protect a workload.
-func (a *Agent) newGuard() *points.Guard {
-	return points.NewGuard(points.GuardConfig{
+func (a *Agent) newGuard() *protection.Guard {
+	return protection.NewGuard(protection.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			return a.services.PointsOf(ctx, name)

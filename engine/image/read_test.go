@@ -14,7 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/testenv/fakeengine"
+	"drover/testenv/fakeimages"
 )
 
 func space(pid uint64) image.Space { return image.Space{Kind: image.Process, ID: pid} }
@@ -115,8 +115,8 @@ func TestASenderIsToldWhenTheServerGivesUp(t *testing.T) {
 // dumped is the directory of a whole dump, made by the model.
 func dumped(t *testing.T) string {
 	t.Helper()
-	e := fakeengine.New()
-	tree := e.Start(fakeengine.Spec{Cgroup: "g"})
+	e := fakeimages.New()
+	tree := e.Start(fakeimages.Spec{Cgroup: "g"})
 	e.Tick(100)
 	e.Stop(tree, 2)
 	dir := t.TempDir()

@@ -121,7 +121,7 @@ var breakages = []breakage{
 	{"a recovery that failed cannot be repeated", []edit{{ownership, "w.Before.Owner, w.Before.Life, w.Epoch+1", "w.Before.Owner, Starting, w.Epoch+1"}}, ""},
 	{"a restore point that came damaged counts", []edit{{"worker/points/wire.go", "if end.SHA256 != f.digest() {", "if false {"}}, "./worker/points"},
 	{"a stopped tree goes on beside a recovered one", []edit{{"coordinator/services/copies.go", "if w.Ended() { // its", "if false { // its"}}, "./coordinator -run FencedTreeDoesNot"},
-	{"a tree runs on before those that share its instant stand still", []edit{{"worker/points/barrier.go",
+	{"a tree runs on before those that share its instant stand still", []edit{{"worker/barrier/instant.go",
 		"\tp.shared, err = p.meet(ctx, allFrozen, mostStill, at)\n", "\tp.shared = at\n"}},
 		"./worker/points -run OneInstant"},
 	{"a restore point replaces the last that others have, too", []edit{{"worker/points/receive.go", "Apart: len(o.With) > 0", "Apart: false"}},

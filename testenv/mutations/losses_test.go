@@ -1,13 +1,13 @@
 package mutations
 
-const takers = "worker/service/capture_points.go"
+const takers = "worker/service/points.go"
 
 // switchedFaults are faults by which drover has lost data or stayed down while health was ok.
 var switchedFaults = []switched{
 	// The race took about 600 orders to happen. So the first three edits widen it: a move overlooks a protection until that
 	// has a point, and the point waits a while for a move and its dump. The others take the defences away.
 	{"a restore point thaws the source of a move", []edit{
-		{"worker/points/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.said.Newest.IsZero() {"},
+		{"worker/protection/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.said.Newest.IsZero() {"},
 		{takers, "\town := &turn{", "\tfor i := 0; FAULT && t.First() && i < 400 && !t.e.Record().IsSource(); i++ { time.Sleep(10 * time.Millisecond) }\n\town := &turn{"},
 		{takers, "\tvar m snapshot.Manifest\n", "\tfor FAULT && t.e.Record().IsSource() && !freezer.Frozen(t.Record.Place.Cgroup) { time.Sleep(10 * time.Millisecond) }\n" +
 			"\tif FAULT && t.e.Record().IsSource() { time.Sleep(500 * time.Millisecond) }\n\tvar m snapshot.Manifest\n"},

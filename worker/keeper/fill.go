@@ -49,7 +49,7 @@ type Filling struct {
 	// Beats rises every BeatEvery, except while a running tree lacks pages and the filler is stuck. 0 means unknown.
 	Beats uint64 `json:"-"`
 	// Runnable says that a thread of the filler runs or waits for a CPU, and CPU is the time that the filler has used. See
-	// keeper.Filling.
+	// Filling.
 	Runnable bool          `json:"-"`
 	CPU      time.Duration `json:"-"`
 }

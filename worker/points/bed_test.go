@@ -22,6 +22,7 @@ import (
 	"drover/internal/model/retention"
 	"drover/testenv/testwait"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 	"drover/worker/files/mirror"
 )
 
@@ -38,7 +39,7 @@ type model struct {
 	closed *atomic.Int32
 }
 
-func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
+func (m *model) Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error) {
 	*m.n++
 	for with.Ready(ctx) {
 	}
@@ -86,7 +87,7 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 func (m *model) Close() { m.closed.Add(1) }
 
 // freezeWith passes the barriers of one attempt, and returns the instant of the point.
-func freezeWith(ctx context.Context, with *Party) (time.Time, error) {
+func freezeWith(ctx context.Context, with *barrier.Party) (time.Time, error) {
 	if err := cmp.Or(with.Poised(ctx), with.Frozen(ctx, time.Now()), with.Dumped(ctx)); err != nil {
 		return time.Time{}, err
 	}

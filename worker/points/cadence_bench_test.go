@@ -16,6 +16,7 @@ import (
 	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 )
 
 // writer is a tree with a GiB of memory that changes pages of it all the time, at random.
@@ -30,7 +31,7 @@ const (
 	writerRate  = 5000 // pages a second
 )
 
-func (w *writer) Take(_ context.Context, out io.Writer, _ *Party) (Taken, error) {
+func (w *writer) Take(_ context.Context, out io.Writer, _ *barrier.Party) (Taken, error) {
 	if err := w.memory.Begin(out); err != nil {
 		return Taken{}, err
 	}

@@ -2,7 +2,6 @@ package points
 
 import (
 	"path/filepath"
-	"slices"
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
@@ -12,28 +11,6 @@ import (
 type HeldOutput struct {
 	Release func()          // sends the packets that the point covers
 	Waiting <-chan struct{} // has a token when later packets wait
-}
-
-// Hold returns the Point.Hold of a point that was taken under an order.
-func (t Taken) Hold(order workerapi.Protection) uint64 {
-	if t.Output == nil {
-		return 0
-	}
-	return order.Hold
-}
-
-// dropsHost reports whether an order lacks a host that held output waits for under the order before.
-func dropsHost(before, order workerapi.Protection) bool {
-	return before.Hold != 0 && slices.ContainsFunc(before.To, func(had workerapi.PointHost) bool {
-		return !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return to.Host == had.Host })
-	})
-}
-
-// outputWaits returns a channel that has a token when w's output waits for a point, nil if none is held.
-func (g *Guard) outputWaits(w *guarded) <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return w.waiting
 }
 
 // resumeName ends the path in Point.Resume. No file has that name.

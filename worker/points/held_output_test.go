@@ -11,6 +11,7 @@ import (
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 )
 
 // holding is a Taker whose output is held. It tells the instants of the points whose output is released.
@@ -20,7 +21,7 @@ type holding struct {
 	released chan time.Time
 }
 
-func (h holding) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
+func (h holding) Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error) {
 	taken, err := h.Taker.Take(ctx, out, with)
 	taken.Output = &HeldOutput{Waiting: h.waiting, Release: func() { h.released <- taken.Time }}
 	return taken, err

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"drover/worker/barrier"
 )
 
 // stepped is a Taker on a host whose clock is set back.
@@ -16,7 +18,7 @@ type stepped struct {
 	back, taken *atomic.Int64
 }
 
-func (s stepped) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
+func (s stepped) Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error) {
 	taken, err := s.Taker.Take(ctx, out, with)
 	taken.Time = taken.Time.Add(-time.Duration(s.back.Load())).Round(0)
 	s.taken.Add(1)

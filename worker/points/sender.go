@@ -15,13 +15,14 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 )
 
 // Taker takes the points of one tree, one after the other.
 type Taker interface {
 	// Take writes to out the changes from the previous point to a new one, or everything on the first call. After an
 	// error the Taker is unusable. with synchronises the point with those of other trees.
-	Take(ctx context.Context, out io.Writer, with *Party) (Taken, error)
+	Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error)
 	Close()
 }
 
@@ -128,7 +129,7 @@ func (s *Sender) offerTo(ctx context.Context, to workerapi.PointHost, what offer
 
 // Send has taker write a point, and returns when the hosts have stored it. ErrApart means that only some have, and ErrAlone
 // that the other workloads of with have no point of the same instant.
-func (d *Delivery) Send(ctx context.Context, taker Taker, with *Party) (Taken, error) {
+func (d *Delivery) Send(ctx context.Context, taker Taker, with *barrier.Party) (Taken, error) {
 	s := d.sender
 	out, err := compressed(d.hosts, s.slow)
 	if err != nil {
@@ -202,7 +203,7 @@ func (d *Delivery) number() uint64 {
 }
 
 // share waits until the others' points are whole too, and tells the hosts that have this one what came of it.
-func (d *Delivery) share(ctx context.Context, with *Party) error {
+func (d *Delivery) share(ctx context.Context, with *barrier.Party) error {
 	err := with.Whole(ctx)
 	for _, host := range d.hosts {
 		if host.err == nil {
@@ -217,4 +218,28 @@ func (d *Delivery) Close() {
 	for _, host := range d.hosts {
 		host.conn.Close()
 	}
+}
+
+// ErrOver means that the workload no longer runs on this host, so no more points are taken.
+var ErrOver = errors.New("it does not run here any more")
+
+// Taken describes a point that was taken.
+type Taken struct {
+	Time   time.Time     // its instant
+	Pause  time.Duration // how long the tree was paused
+	Output *HeldOutput   // nil unless the point has the connections
+
+	Stops   int // workload.Points.Stops
+	Stopped time.Duration
+
+	Contents workerapi.Contents
+	Started  time.Time // workerapi.Point.Started
+}
+
+// Hold returns the Point.Hold of a point that was taken under an order.
+func (t Taken) Hold(order workerapi.Protection) uint64 {
+	if t.Output == nil {
+		return 0
+	}
+	return order.Hold
 }

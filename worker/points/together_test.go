@@ -12,6 +12,7 @@ import (
 
 	"drover/testenv/testseed"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 	"drover/worker/files/mirror"
 )
 
@@ -45,10 +46,10 @@ type failing struct {
 	next func() error
 }
 
-func (f failing) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
-	if *f.fail = f.next(); errors.Is(*f.fail, ErrOutOfStep) { // it is only late
+func (f failing) Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error) {
+	if *f.fail = f.next(); errors.Is(*f.fail, barrier.ErrOutOfStep) { // it is only late
 		*f.fail = nil
-		with.Fail(ErrOutOfStep)
+		with.Fail(barrier.ErrOutOfStep)
 	}
 	return f.model.Take(ctx, out, with)
 }
@@ -169,7 +170,7 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 
 func TestAGroupWithALateMemberDoesNotWaitForItsNextTurn(t *testing.T) {
 	g := newGroup(newBed(t, "beta", "gamma"), hostsOf)
-	g.every, g.fails["web"] = time.Hour, ErrOutOfStep
+	g.every, g.fails["web"] = time.Hour, barrier.ErrOutOfStep
 	g.protect("db", "web")
 	g.shared("db", "web")
 }

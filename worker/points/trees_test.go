@@ -9,6 +9,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 )
 
 // dated is a Taker whose points say when their tree was started.
@@ -17,7 +18,7 @@ type dated struct {
 	started time.Time
 }
 
-func (d dated) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
+func (d dated) Take(ctx context.Context, out io.Writer, with *barrier.Party) (Taken, error) {
 	taken, err := d.Taker.Take(ctx, out, with)
 	taken.Started = d.started
 	return taken, err

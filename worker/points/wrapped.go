@@ -24,16 +24,6 @@ func WrappedKey(dir string) recoverykey.Wrapped {
 	return wrapped
 }
 
-// WrappedKey returns the wrapped keys of a workload's next points, or nil.
-func (g *Guard) WrappedKey(name string) recoverykey.Wrapped {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if w := g.all[name]; w != nil {
-		return w.order.Wrapped
-	}
-	return nil
-}
-
 // WrappedKeys returns the different wrapped keys of a workload's points, the newest first.
 func (s *Store) WrappedKeys(name string) (all []recoverykey.Wrapped) {
 	var dirs []string

@@ -22,6 +22,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/keeper"
 	"drover/worker/points"
+	"drover/worker/protection"
 )
 
 // watching is a PointTracking by the wp tracker.
@@ -139,8 +140,8 @@ func whole(store *points.Store, p workerapi.Point, key keyring.Secret) (workerap
 var toBeta = []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}
 
 // guardTo makes a guard whose points a store keeps, whatever host they are for. fails says how the engine fails at the first, if it is to.
-func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *points.Guard {
-	return points.NewGuard(points.GuardConfig{
+func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *protection.Guard {
+	return protection.NewGuard(protection.GuardConfig{
 		Host: "alpha", Log: log,
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			taken, err := h.PointsOf(ctx, name)

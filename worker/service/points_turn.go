@@ -3,13 +3,13 @@ package service
 import (
 	"context"
 
-	"drover/worker/points"
+	"drover/worker/barrier"
 )
 
 // turn is a restore point's exclusive use of a tree: the doctor does not inspect the tree, and no health check runs in it.
 type turn struct {
 	taker *Taker
-	with  *points.Party
+	with  *barrier.Party
 
 	asked bool
 	undo  []func()

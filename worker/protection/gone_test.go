@@ -1,4 +1,4 @@
-package points
+package protection
 
 import (
 	"log/slog"

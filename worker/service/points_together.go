@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/engine"
+	"drover/worker/barrier"
 	"drover/worker/files/volumes"
 	"drover/worker/points"
 	"drover/worker/records"
@@ -27,7 +28,7 @@ func (t *Taker) sharers() (pids []int) {
 
 // dumpWith is Dump in step with the trees that share the point's instant, which it stores in taken. with may be nil.
 func (t *Taker) dumpWith(
-	ctx context.Context, with *points.Party, r records.Record, dir *snapshot.Dir, options engine.Options, taken *points.Taken,
+	ctx context.Context, with *barrier.Party, r records.Record, dir *snapshot.Dir, options engine.Options, taken *points.Taken,
 ) (engine.Hold, snapshot.Manifest, error) {
 	t.With = with
 	if with != nil {

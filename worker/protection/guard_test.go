@@ -1,4 +1,4 @@
-package points
+package protection
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"drover/internal/crypto/keyring"
 	"drover/internal/crypto/pki"
 	workerapi "drover/worker/api"
+	"drover/worker/points"
 )
 
 func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
@@ -19,7 +20,9 @@ func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
 	begun := make(chan struct{}, 1)
 	guard := NewGuard(GuardConfig{
 		Host: "alpha", Log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Taker: func(context.Context, string) (Taker, error) { return nil, errors.New("no host has taken the offer") },
+		Taker: func(context.Context, string) (points.Taker, error) {
+			return nil, errors.New("no host has taken the offer")
+		},
 		Dial: func(ctx context.Context, _ workerapi.PointHost, _ pki.Transfer) (net.Conn, error) {
 			begun <- struct{}{}
 			<-ctx.Done()

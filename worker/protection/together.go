@@ -1,4 +1,4 @@
-package points
+package protection
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"drover/worker/barrier"
 )
 
 // Workloads whose points must share an instant are handled together, by the first one's loop. A point counts only once
@@ -54,7 +56,7 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	for _, one := range all {
 		members = append(members, one.name)
 	}
-	b := NewInstant(members)
+	b := barrier.NewInstant(members)
 	var points sync.WaitGroup
 	again := make([]time.Time, len(all))
 	for i, one := range all {

@@ -1,12 +1,16 @@
-package points
+package protection
 
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"drover/internal/schedule"
 	"drover/internal/wait"
+	workerapi "drover/worker/api"
+	"drover/worker/barrier"
+	"drover/worker/points"
 )
 
 // firstRetry is how soon a point that failed is taken again. It doubles each time, up to the protection's interval.
@@ -42,7 +46,7 @@ func (g *Guard) run(w *guarded) {
 }
 
 // takePoint takes a point and says when to take the next. The caller holds w.hands.
-func (g *Guard) takePoint(w *guarded, with *Party) (next time.Time) {
+func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 	begun := time.Now()
 	g.mu.Lock()
 	if g.suspended[w.name] > 0 && !w.restsUntil.After(begun) {
@@ -62,7 +66,7 @@ func (g *Guard) takePoint(w *guarded, with *Party) (next time.Time) {
 	if covered {
 		taken.Output.Release()
 	}
-	apart, alone := errors.Is(err, ErrApart), errors.Is(err, ErrAlone)
+	apart, alone := errors.Is(err, points.ErrApart), errors.Is(err, barrier.ErrAlone)
 	if err != nil && !apart {
 		with.Fail(g.whyNone(w, begun, err))
 	}
@@ -73,7 +77,7 @@ func (g *Guard) takePoint(w *guarded, with *Party) (next time.Time) {
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = schedule.Later(begun.Add(w.retry), time.Now().Add(time.Second))
-	case errors.Is(err, ErrOutOfStep): // the point does not count, and no other member asks for a retry
+	case errors.Is(err, barrier.ErrOutOfStep): // the point does not count, and no other member asks for a retry
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = schedule.Earlier(next, time.Now().Add(w.retry))
 	default:
@@ -101,7 +105,7 @@ func (g *Guard) takePoint(w *guarded, with *Party) (next time.Time) {
 	switch {
 	case err == nil:
 		w.status.Late, w.status.Missed = "", 0
-	case errors.Is(err, ErrOver):
+	case errors.Is(err, points.ErrOver):
 		g.dismissLocked(w)
 	case w.ctx.Err() != nil: // the order has ended, which has cut the point short
 	case w.restsUntil.After(begun):
@@ -122,4 +126,18 @@ func (w *guarded) detach() {
 	}
 	w.taker = nil
 	w.sender.StartOver()
+}
+
+// dropsHost reports whether an order lacks a host that held output waits for under the order before.
+func dropsHost(before, order workerapi.Protection) bool {
+	return before.Hold != 0 && slices.ContainsFunc(before.To, func(had workerapi.PointHost) bool {
+		return !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return to.Host == had.Host })
+	})
+}
+
+// outputWaits returns a channel that has a token when w's output waits for a point, nil if none is held.
+func (g *Guard) outputWaits(w *guarded) <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return w.waiting
 }

@@ -1,4 +1,4 @@
-package points
+package barrier
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/wait"
-	"drover/worker/barrier"
 )
 
 const (
@@ -31,11 +30,11 @@ const (
 
 // The points at which trees wait for each other in an attempt, and after the last one.
 const (
-	allPoised barrier.Point = "ready" // nothing is left to do before the freeze
-	allFrozen barrier.Point = "frozen"
-	allDumped barrier.Point = "dumped" // after this, no attempt is repeated
-	allCopied barrier.Point = "copied"
-	allStored barrier.Point = "stored"
+	allPoised Point = "ready" // nothing is left to do before the freeze
+	allFrozen Point = "frozen"
+	allDumped Point = "dumped" // after this, no attempt is repeated
+	allCopied Point = "copied"
+	allStored Point = "stored"
 )
 
 // ErrAlone says that the workloads that should share the instant of a point do not.
@@ -69,7 +68,7 @@ func NewInstant(names []string) *Instant {
 		ids = append(ids, migration.ID(name))
 	}
 	b := &Instant{parties: map[string]*Party{}}
-	var sets barrier.Sets
+	var sets Sets
 	for i, name := range names {
 		others := slices.Delete(slices.Clone(ids), i, i+1)
 		b.parties[name] = &Party{b: b, name: name, member: sets.Join(ids[i], others)}
@@ -88,7 +87,7 @@ type Party struct {
 
 	b       *Instant
 	name    string
-	member  *barrier.Member
+	member  *Member
 	laps    int // calls of Ready and Prepare
 	readyAt time.Time
 	settled bool // Prepare was called
@@ -130,8 +129,8 @@ func (p *Party) Prepare(ctx context.Context, f func()) (again bool) {
 // lap waits for the other running trees, and returns when each has come, in order. It returns nil if not all will.
 func (p *Party) lap(ctx context.Context) []time.Time {
 	p.laps++
-	at := barrier.Point(fmt.Sprint("lap ", p.laps))
-	arrivals, _ := barrier.Pool(ctx, p.member, at, time.Now(), func(all []time.Time) []time.Time {
+	at := Point(fmt.Sprint("lap ", p.laps))
+	arrivals, _ := Pool(ctx, p.member, at, time.Now(), func(all []time.Time) []time.Time {
 		return slices.SortedFunc(slices.Values(all), time.Time.Compare)
 	})
 	return arrivals
@@ -202,7 +201,7 @@ func (p *Party) Copied(ctx context.Context) (time.Time, error) {
 
 // awaitSharers waits at a point for trees that have files in common with this one. If they do not come, its copy of those
 // files may differ from theirs, so its point must not pass for one of their instant.
-func (p *Party) awaitSharers(ctx context.Context, at barrier.Point) error {
+func (p *Party) awaitSharers(ctx context.Context, at Point) error {
 	last, err := p.meet(ctx, at, maxShared, time.Now())
 	if last.IsZero() {
 		p.shared = time.Time{}
@@ -215,14 +214,14 @@ var errLate = errors.New("not all services were")
 
 // meet waits at a point for a limited time, and returns the latest time that a tree has brought. That is zero unless all
 // have come.
-func (p *Party) meet(ctx context.Context, at barrier.Point, limit time.Duration, own time.Time) (time.Time, error) {
+func (p *Party) meet(ctx context.Context, at Point, limit time.Duration, own time.Time) (time.Time, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w %s within %s", errLate, at, limit))
 	defer cancel()
-	last, err := barrier.Pool(limited, p.member, at, own, func(all []time.Time) time.Time { return slices.MaxFunc(all, time.Time.Compare) })
+	last, err := Pool(limited, p.member, at, own, func(all []time.Time) time.Time { return slices.MaxFunc(all, time.Time.Compare) })
 	switch {
-	case errors.Is(err, barrier.ErrLeft):
+	case errors.Is(err, ErrLeft):
 		return last, nil
-	case errors.Is(err, barrier.ErrAgain), errors.Is(err, errLate):
+	case errors.Is(err, ErrAgain), errors.Is(err, errLate):
 		return last, errs.New(errs.Failed, "%w: %w", err, migration.ErrMoment)
 	}
 	return last, err
@@ -282,7 +281,7 @@ func (p *Party) Whole(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if !errors.Is(err, barrier.ErrLeft) {
+	if !errors.Is(err, ErrLeft) {
 		return errors.Join(ErrAlone, err)
 	}
 	p.b.mu.Lock()

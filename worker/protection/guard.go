@@ -1,10 +1,9 @@
-package points
+package protection
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -12,33 +11,19 @@ import (
 	"time"
 
 	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/points"
 )
-
-// ErrOver means that the workload no longer runs on this host, so no more points are taken.
-var ErrOver = errors.New("it does not run here any more")
-
-// Taken describes a point that was taken.
-type Taken struct {
-	Time   time.Time     // its instant
-	Pause  time.Duration // how long the tree was paused
-	Output *HeldOutput   // nil unless the point has the connections
-
-	Stops   int // workload.Points.Stops
-	Stopped time.Duration
-
-	Contents workerapi.Contents
-	Started  time.Time // workerapi.Point.Started
-}
 
 // GuardConfig holds a Guard's dependencies.
 type GuardConfig struct {
 	Host string // this one
 	// Taker returns a Taker for a local workload.
-	Taker func(ctx context.Context, name string) (Taker, error)
+	Taker func(ctx context.Context, name string) (points.Taker, error)
 	// Gone reports whether a workload has left this host, or was removed. It may be nil.
 	Gone func(name string) bool
 	// Dial opens a channel to a host that keeps points.
@@ -54,7 +39,7 @@ type Guard struct {
 	ctx     context.Context // ends with Close
 	end     context.CancelFunc
 	tasks   sync.WaitGroup
-	numbers Numbers
+	numbers points.Numbers
 
 	mu  sync.Mutex
 	all map[string]*guarded
@@ -83,9 +68,9 @@ type guarded struct {
 	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
 	waiting <-chan struct{}
 
-	taking sync.Mutex // is held while a point is taken; guards what follows
-	taker  Taker      // nil before the first point, and after one that failed
-	sender Sender
+	taking sync.Mutex   // is held while a point is taken; guards what follows
+	taker  points.Taker // nil before the first point, and after one that failed
+	sender points.Sender
 	retry  time.Duration // from the last point to the next if that one failed, else 0
 }
 
@@ -94,7 +79,7 @@ const restAfterPause = 5 * time.Second
 
 // NewGuard makes a guard that protects nothing yet.
 func NewGuard(cfg GuardConfig) *Guard {
-	g := &Guard{cfg: cfg, all: map[string]*guarded{}, running: map[*guarded]bool{}, suspended: map[string]int{}, numbers: Numbers{Path: cfg.Numbers}}
+	g := &Guard{cfg: cfg, all: map[string]*guarded{}, running: map[*guarded]bool{}, suspended: map[string]int{}, numbers: points.Numbers{Path: cfg.Numbers}}
 	g.ctx, g.end = context.WithCancel(context.Background())
 	return g
 }
@@ -116,8 +101,8 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if w == nil {
 		w = &guarded{name: name, ended: make(chan struct{}), changed: make(chan struct{}, 1), exited: make(chan struct{}, 1)}
 		w.ctx, w.end = context.WithCancel(g.ctx)
-		w.sender = Sender{
-			SenderConfig: SenderConfig{Host: g.cfg.Host, Dial: g.cfg.Dial, Numbers: &g.numbers, Log: g.cfg.Log},
+		w.sender = points.Sender{
+			SenderConfig: points.SenderConfig{Host: g.cfg.Host, Dial: g.cfg.Dial, Numbers: &g.numbers, Log: g.cfg.Log},
 			Workload:     name, OnHost: func(host string, err error) { g.noteHost(w, host, err) },
 		}
 		g.all[name], g.running[w] = w, true
@@ -260,4 +245,14 @@ func (g *Guard) Status(name string) *workload.Points {
 	}
 	said := w.status
 	return &said
+}
+
+// WrappedKey returns the wrapped keys of a workload's next points, or nil.
+func (g *Guard) WrappedKey(name string) recoverykey.Wrapped {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if w := g.all[name]; w != nil {
+		return w.order.Wrapped
+	}
+	return nil
 }

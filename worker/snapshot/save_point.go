@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 	"drover/worker/capture"
 	"drover/worker/driver/shm"
 	"drover/worker/files"
@@ -27,8 +28,8 @@ import (
 // Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.
 type Points struct {
 	saver
-	With   *points.Party // keeps the dump in step with those of other trees; nil if it is captured alone
-	Images string        // the directory of each point's images, on a tmpfs
+	With   *barrier.Party // keeps the dump in step with those of other trees; nil if it is captured alone
+	Images string         // the directory of each point's images, on a tmpfs
 
 	sink   *pointSink
 	sent   points.ImageSender

@@ -1,4 +1,4 @@
-package points
+package barrier
 
 import (
 	"context"

@@ -1,19 +1,21 @@
-package points
+package protection
 
 import (
 	"context"
 	"errors"
 
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
+	"drover/worker/points"
 )
 
 // errNotBegun means that no point was started, so the next can still be incremental.
 var errNotBegun = errors.New("no host takes a point")
 
 // point takes a point and sends it to its hosts; see Delivery.Send. The caller holds w.hands.
-func (g *Guard) point(ctx context.Context, w *guarded, order workerapi.Protection, with *Party) (taken Taken, sent int64, err error) {
+func (g *Guard) point(ctx context.Context, w *guarded, order workerapi.Protection, with *barrier.Party) (taken points.Taken, sent int64, err error) {
 	delivery, err := w.sender.Offer(ctx, order)
-	if errors.Is(err, ErrNeedsAll) {
+	if errors.Is(err, points.ErrNeedsAll) {
 		w.detach()
 		delivery, err = w.sender.Offer(ctx, order)
 	}

@@ -14,11 +14,11 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/barrier"
 	"drover/worker/capture"
 	"drover/worker/driver"
 	"drover/worker/files"
 	"drover/worker/files/mirror"
-	"drover/worker/points"
 	"drover/worker/records"
 	"drover/worker/resources"
 )
@@ -119,7 +119,7 @@ func (c *saver) copiesOfFiles() (all []fileCopy) {
 
 // dump dumps the tree, completes its files, and returns while it is held. After an error the tree may be held too, but nothing
 // is being copied any more. with keeps the dump in step with those of other trees, and may be nil.
-func (c *saver) dump(ctx context.Context, d capture.Dump, with *points.Party, frozen func(at time.Time)) (engine.Hold, error) {
+func (c *saver) dump(ctx context.Context, d capture.Dump, with *barrier.Party, frozen func(at time.Time)) (engine.Hold, error) {
 	d.Frozen = func(ctx context.Context) error {
 		at := time.Now()
 		frozen(at)

@@ -13,6 +13,7 @@ import (
 	"drover/internal/linux/freezer"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
+	"drover/worker/barrier"
 	"drover/worker/files/volumes"
 	"drover/worker/points"
 	"drover/worker/records"
@@ -21,7 +22,7 @@ import (
 )
 
 // Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
-// points.Guard.Suspend.
+// protection.Guard.Suspend.
 type Taker struct {
 	*snapshot.Points
 	svc *Service
@@ -105,7 +106,7 @@ func (t *Taker) Close() {
 
 // Take implements points.Taker. with freezes the members of a set at one instant. If one tree's freeze has to be
 // repeated, those of all are.
-func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
+func (t *Taker) Take(ctx context.Context, out io.Writer, with *barrier.Party) (taken points.Taken, err error) {
 	if err := t.svc.host.execs.Disconnect(ctx, t.svc.Name); err != nil {
 		return taken, err
 	}
@@ -138,7 +139,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 
 // Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets
 // m.
-func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
+func (t *Taker) Freeze(ctx context.Context, with *barrier.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
 	svc := t.svc
 	unlock, err := svc.acquireLock(ctx)
 	if err != nil {
