@@ -118,7 +118,8 @@ func (a *Agent) prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	a.journal, a.past = j, got.Records
+	a.journal = j
+	a.past = got.Records
 	if got.Torn > 0 {
 		a.log.Warn("journal ended in a record that was never acted on; it is gone", "bytes", got.Torn)
 	}

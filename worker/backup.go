@@ -38,10 +38,13 @@ func (s *backupStore) Add(p workerapi.BackupPiece) (path string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	dir := filepath.Join(s.Dir, p.Cluster)
-	path, draft := filepath.Join(dir, p.Time.UTC().Format(timeLayout)+suffix), filepath.Join(s.Dir, ".arriving")
+	path = filepath.Join(dir, p.Time.UTC().Format(timeLayout)+suffix)
+	draft := filepath.Join(s.Dir, ".arriving")
 	flags := os.O_WRONLY | os.O_APPEND
 	if p.Offset == 0 {
-		s.current, s.size, flags = path, 0, os.O_WRONLY|os.O_CREATE|os.O_TRUNC
+		s.current = path
+		s.size = 0
+		flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	}
 	if s.current != path || s.size != p.Offset {
 		return "", errs.New(errs.Conflict, "a piece of the backup %s has come out of turn", path).WithNext("try again")
@@ -49,8 +52,10 @@ func (s *backupStore) Add(p workerapi.BackupPiece) (path string, err error) {
 	if err = os.MkdirAll(dir, 0o700); err == nil {
 		err = write(draft, flags, p.Data)
 	}
-	if s.size += int64(len(p.Data)); err == nil && p.Last {
-		s.current, err = "", complete(draft, path)
+	s.size += int64(len(p.Data))
+	if err == nil && p.Last {
+		s.current = ""
+		err = complete(draft, path)
 	}
 	if err != nil {
 		s.current = ""

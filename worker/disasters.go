@@ -19,13 +19,15 @@ import (
 // surveyOf lists this host's trees, migrations and restore points for the workloads that wanted selects. keys limits
 // the number of wrapped (encrypted) keys for each workload.
 func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, keys int) (out workerapi.Survey, err error) {
-	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
+	out.Generation = a.generation.Newest()
+	out.Key = pki.Format(a.certs.Identity().Signer.PublicKey())
 	out.Points = slices.DeleteFunc(a.pointStore.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })
 	out.Routes = a.router.Known()
 	if a.ownsMachine() {
 		out.Decisions = a.services.Local().Decisions()
 	}
-	out.Sources, out.Wrapped = map[string]string{}, map[string][]recoverykey.Wrapped{}
+	out.Sources = map[string]string{}
+	out.Wrapped = map[string][]recoverykey.Wrapped{}
 	for _, k := range out.Points {
 		if all := a.pointStore.Points(k.Workload); len(all) > 0 {
 			out.Sources[k.Workload] = all[0].Source
@@ -38,7 +40,8 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 	}
 	out.Parts = slices.DeleteFunc(out.Parts, func(p workerapi.Part) bool { return !wanted(p.Spec.Name) })
 	out.Workloads = slices.DeleteFunc(out.Workloads, func(st workload.Status) bool { return !wanted(st.Name) })
-	out.Taking, out.TreeEpochs = map[string]recoverykey.Wrapped{}, map[string]migration.Epoch{}
+	out.Taking = map[string]recoverykey.Wrapped{}
+	out.TreeEpochs = map[string]migration.Epoch{}
 	for _, st := range out.Workloads {
 		if wrapped := a.guard.WrappedKey(st.Name); len(wrapped) > 0 {
 			out.Taking[st.Name] = wrapped
@@ -50,13 +53,13 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 	return out, err
 }
 
-// mostWrapped is how many wrapped keys of one workload fit a reply. The newest alone opens all points, unless it is
+// maxWrapped is how many wrapped keys of one workload fit a reply. The newest alone opens all points, unless it is
 // damaged or for another recovery key.
-const mostWrapped = 64
+const maxWrapped = 64
 
 // Remains implements workerapi.Calls.
 func (a *Agent) Remains(ctx context.Context, name string) (out workerapi.Remains, err error) {
-	out.Survey, err = a.surveyOf(ctx, func(has string) bool { return has == name }, mostWrapped)
+	out.Survey, err = a.surveyOf(ctx, func(has string) bool { return has == name }, maxWrapped)
 	out.Frozen = slices.ContainsFunc(out.Workloads, func(st workload.Status) bool { return st.Cgroup != "" && freezer.Lapsed(st.Cgroup) })
 	return out, err
 }

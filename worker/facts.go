@@ -37,11 +37,14 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: a.cfg.Version, Format: protocol.Current, CPUs: runtime.NumCPU(), Started: a.started}
 	f.Booted = booted()
 	can := a.engine.soon(ctx)
-	if f.Engine = can.Features; can.err != nil {
-		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
+	f.Engine = can.Features
+	if can.err != nil {
+		f.Engine.Unfit = can.err.Error()
+		f.Engine.Missing = []string{can.err.Error()}
 	}
 	f.Engine.SoftDirty = false // a peer of protocol.Previous takes true for a worker that uses CRIU's pre-dump
-	if f.KernelLacks = kernelLacks(f.Engine); f.Engine.Unfit == "" {
+	f.KernelLacks = kernelLacks(f.Engine)
+	if f.Engine.Unfit == "" {
 		f.Tracker, _ = track.Choose(f.Engine, "") // there is always a default
 	}
 	var err error
@@ -52,9 +55,11 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if err != nil {
 		return f, err
 	}
-	f.MemoryFree, f.Kept = max(0, capacity.Memory), a.Kept()
+	f.MemoryFree = max(0, capacity.Memory)
+	f.Kept = a.Kept()
 	f.Lean = f.Engine.LazyPages && a.cfg.MemoryLimit == 0
-	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
+	f.Bridges = true
+	f.Pods = unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
 	f.Problems = a.drift.All()
 	if osfile.DiskIsFull(a.cfg.StateDir) { // first, because the leader keeps only so many
@@ -64,7 +69,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, capacity.Store), Spill: capacity.Spill}
 	}
 	id := a.certs.Identity()
-	f.CertificateUntil, f.Trusts, f.SignedBy = id.Expires(), id.Trust.Fingerprints(), ssh.FingerprintSHA256(id.UserCert.SignatureKey)
+	f.CertificateUntil = id.Expires()
+	f.Trusts = id.Trust.Fingerprints()
+	f.SignedBy = ssh.FingerprintSHA256(id.UserCert.SignatureKey)
 	f.Boot = a.boot.ID()
 	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
 		first, _, _ := strings.Cut(string(load), " ")
@@ -75,7 +82,8 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	}
 	f.OldData = a.services.OldData()
 	if a.ownsMachine() {
-		f.DecisionsSum, f.Undecided = a.services.Local().Decisions().Sum(), a.services.Local().Undecided()
+		f.DecisionsSum = a.services.Local().Decisions().Sum()
+		f.Undecided = a.services.Local().Undecided()
 	}
 	f.Points, f.PointsFull = a.pointStore.Summary(), a.pointStore.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {

@@ -13,7 +13,9 @@ import (
 
 // beat sends a heartbeat every second until ctx is done. It logs only the first of consecutive failures.
 func (a *Agent) beat(ctx context.Context) {
-	heart, unheard, removed := &Heart{To: a.coordinators}, false, false
+	heart := &Heart{To: a.coordinators}
+	unheard := false
+	removed := false
 	HeartPace(ctx, func() error {
 		err := a.beatOnce(ctx, heart)
 		refused := noMember(err)
@@ -27,7 +29,8 @@ func (a *Agent) beat(ctx context.Context) {
 		case err == nil && unheard:
 			a.log.Info("heartbeat succeeds again")
 		}
-		unheard, removed = err != nil, refused
+		unheard = err != nil
+		removed = refused
 		return err
 	})
 }

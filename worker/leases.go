@@ -101,7 +101,8 @@ func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
 			continue
 		}
 		from, _, _ := net.SplitHostPort(conn.LocalAddr().String())
-		if conn.Close(); from == f.Address.String() {
+		conn.Close()
+		if from == f.Address.String() {
 			return f, errs.New(errs.Refused, "the worker reaches the coordinators from %s, the service's address", from)
 		}
 	}

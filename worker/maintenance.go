@@ -83,7 +83,8 @@ func (r *commandRunner) Order(o api.CommandOrder) (api.CommandState, error) {
 	if st.Phase == api.CommandKilled {
 		r.noteShutdown(dir)
 		_, absent := os.Stat(filepath.Join(dir, downFile))
-		st.Shutdown, st.HalfInstalled = absent == nil, r.hasHalfInstalled()
+		st.Shutdown = absent == nil
+		st.HalfInstalled = r.hasHalfInstalled()
 	}
 	return st, nil
 }
@@ -164,7 +165,11 @@ func begin(dir, command string) error {
 	}
 	defer output.Close()
 	cmd := exec.Command("/bin/sh", "-c", supervise, "drover-maintain", command, filepath.Join(dir, exitFile))
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = "/", environment, output, output, []*os.File{lock}
+	cmd.Dir = "/"
+	cmd.Env = environment
+	cmd.Stdout = output
+	cmd.Stderr = output
+	cmd.ExtraFiles = []*os.File{lock}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := pace.Normally(cmd.Start); err != nil {
 		return err
@@ -195,7 +200,8 @@ func stateOf(dir string) api.CommandState {
 		st.Phase = api.CommandKilled
 		text, _ := os.ReadFile(filepath.Join(dir, exitFile)) // a shell that was killed has left none
 		if code, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && !byShutdown(code) {
-			st.Phase, st.Exit = api.CommandExited, code
+			st.Phase = api.CommandExited
+			st.Exit = code
 		}
 	}
 	st.Output = tail(st.Log)

@@ -49,7 +49,9 @@ func (r *commandRunner) patched(dir string) (first string, all int) {
 	}
 	fits := true
 	for line := range strings.Lines(string(text)) {
-		if all, fits = all+1, fits && len(first)+len(line) <= api.MaxCommandOutput; fits {
+		all = all + 1
+		fits = fits && len(first)+len(line) <= api.MaxCommandOutput
+		if fits {
 			first += line
 		}
 	}

@@ -27,7 +27,8 @@ func (a *Agent) openPoints() (err error) {
 	}
 	a.backups.Dir = filepath.Join(a.cfg.StateDir, "backups")
 	a.pointStore.Limit = a.cfg.PointsLimit
-	a.pointStore.Host, a.pointStore.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
+	a.pointStore.Host = a.cfg.Name
+	a.pointStore.Credentials = a.cfg.OffsiteCredentials
 	a.pointStore.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
 	return nil
 }

@@ -61,7 +61,8 @@ func (s apiServer) sized(ctx context.Context, files []workerapi.NeededFile) (all
 func (a *Agent) newPreparation() *prepare.Target {
 	t := &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.services.Workloads, Log: a.log}
 	if a.ownsMachine() {
-		t.Accounts, t.OwnServices = a.services.Attached().Accounts(), a.services.Attached().OwnServices
+		t.Accounts = a.services.Attached().Accounts()
+		t.OwnServices = a.services.Attached().OwnServices
 		t.Install = a.services.Local().ReceiveAhead
 	}
 	return t

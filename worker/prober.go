@@ -77,7 +77,9 @@ func (p *prober) now() answer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.asking && p.stamp != "" && p.stamp != stampOf(p.last.Path) {
-		p.known, p.stamp, p.last.until = make(chan struct{}), "", time.Now()
+		p.known = make(chan struct{})
+		p.stamp = ""
+		p.last.until = time.Now()
 	}
 	if !p.asking && !p.last.until.IsZero() && !time.Now().Before(p.last.until) {
 		p.asking = true
@@ -172,7 +174,8 @@ func (p *prober) keep(a answer, over bool) {
 	if a.lacks(wanted) {
 		a.until = time.Now().Add(askAgain)
 	}
-	p.last, p.asking = a, !over
+	p.last = a
+	p.asking = !over
 	p.mu.Unlock()
 	first := errors.Is(before.err, errNotYet)
 	switch why := a.fit(); {

@@ -23,7 +23,8 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	a.certs.Server = server
 	calls := server.Listener(link.ChannelAPI, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 	transfers := func(p pki.Principal) bool { return p.Role == pki.RoleTransfer }
-	pages, files := server.Listener(link.ChannelPages, transfers), server.Listener(link.ChannelFiles, transfers)
+	pages := server.Listener(link.ChannelPages, transfers)
+	files := server.Listener(link.ChannelFiles, transfers)
 	points := server.Listener(link.ChannelPoints, transfers)
 	promises := server.Listener(promisesChannel, func(p pki.Principal) bool { return p.Role == pki.RoleWorker })
 	api := &http.Server{

@@ -35,9 +35,11 @@ func (s apiServer) DrillSet(ctx context.Context, req workerapi.SetDrill) ([]work
 	for _, m := range req.Members {
 		names = append(names, m.Name)
 	}
-	reports, failures := make([]workerapi.DrillReport, len(names)), make([]error, len(names))
+	reports := make([]workerapi.DrillReport, len(names))
+	failures := make([]error, len(names))
 	refused := barrier.RestoreTogether(ctx, names, func(ctx context.Context, i int) error {
-		if reports[i], failures[i] = s.Drill(ctx, names[i], req.Members[i].DrillRequest); reports[i].Error != "" {
+		reports[i], failures[i] = s.Drill(ctx, names[i], req.Members[i].DrillRequest)
+		if reports[i].Error != "" {
 			return errors.New(reports[i].Error)
 		}
 		return failures[i]

@@ -206,7 +206,8 @@ func (s apiServer) InheritAddress(ctx context.Context, spec workload.Spec) (r wo
 		return r, err
 	}
 	isOwn, restarts, err := s.exchange.TakeBack(ctx, address)
-	if r = s.readdressed(restarts); err == nil && !isOwn {
+	r = s.readdressed(restarts)
+	if err == nil && !isOwn {
 		r.Unit, err = s.KeepAddress(ctx, spec)
 	}
 	return r, err

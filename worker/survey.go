@@ -10,7 +10,8 @@ import (
 // handler serves the API. Each rebuild of the cluster begins a new generation, and only coordinators of the newest
 // generation may call. The exception is the survey of what this host has, which is open to every generation.
 func (a *Agent) handler() http.Handler {
-	mux, newest := http.NewServeMux(), http.NewServeMux()
+	mux := http.NewServeMux()
+	newest := http.NewServeMux()
 	newest.Handle("/", workerapi.NewHandler(a.served()))
 	rpc.Handle(newest, "POST "+workerapi.DirectionsPath, a.directed)
 	mux.Handle("/", a.generation.Handler(newest))

@@ -56,7 +56,8 @@ func (d *Directory) Usual() []string {
 func (d *Directory) inTurn(last string) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	first, then := d.usual, d.spare
+	first := d.usual
+	then := d.spare
 	if slices.Contains(d.spare, last) && slices.Contains(d.told, last) {
 		first, then = then, first
 	}

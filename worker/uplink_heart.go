@@ -74,14 +74,16 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 		p := api.NewPulse(rand.Uint64()|1, h.base, h.said, hb)
 		switch reply, err := c.Pulse(ctx, p); {
 		case err == nil && !reply.Again:
-			h.base, h.said = p.ID, hb
+			h.base = p.ID
+			h.said = hb
 			return reply.HeartbeatReply, nil
 		case err == nil && h.base != 0:
 			h.base = 0
 		case silent(err) || err != nil && errs.KindOf(err) == errs.Conflict:
 			return api.HeartbeatReply{}, err
 		default: // a heartbeat gets the refusal, or starts anew
-			h.pulses, h.base = false, 0
+			h.pulses = false
+			h.base = 0
 		}
 	}
 	reply, err := c.Heartbeat(ctx, hb)

@@ -12,8 +12,10 @@ import (
 // forPrevious returns a copy of a heartbeat that a coordinator of protocol.Previous can read.
 func forPrevious(hb api.Heartbeat) api.Heartbeat {
 	hb.Facts.OldData = nil
-	hb.Facts.Tunnel.Key, hb.Facts.Tunnel.Rotation = routes.Key{}, 0
-	hb.Facts.DecisionsSum, hb.Facts.Undecided = "", nil
+	hb.Facts.Tunnel.Key = routes.Key{}
+	hb.Facts.Tunnel.Rotation = 0
+	hb.Facts.DecisionsSum = ""
+	hb.Facts.Undecided = nil
 	hb.Facts.SetAside = slices.Clone(hb.Facts.SetAside)
 	for i := range hb.Facts.SetAside {
 		hb.Facts.SetAside[i].Bytes = 0

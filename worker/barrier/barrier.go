@@ -64,7 +64,8 @@ func (r *Sets) Join(id migration.ID, with []migration.ID) *Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m := &Member{sets: r, set: min(id, slices.Min(with))}
-	if m.group = r.bySet[m.set]; m.group == nil {
+	m.group = r.bySet[m.set]
+	if m.group == nil {
 		m.group = &group{size: len(with) + 1, arrived: map[stop][]*Member{}, pools: map[stop]*pool{}}
 		if r.bySet == nil {
 			r.bySet = map[migration.ID]*group{}
@@ -177,7 +178,8 @@ func (m *Member) Leave() {
 		return
 	}
 	m.left = true
-	if m.group.left++; m.group.left == len(m.group.members) {
+	m.group.left++
+	if m.group.left == len(m.group.members) {
 		delete(m.sets.bySet, m.set)
 	}
 	m.group.changed.Broadcast()

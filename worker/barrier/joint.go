@@ -71,7 +71,9 @@ func RestoreTogether(ctx context.Context, names []string, restore func(ctx conte
 		}
 		ids = append(ids, migration.ID(name))
 	}
-	g, sets, members := &restoreGroup{names: names}, &Sets{}, make([]*RestoreMember, len(names))
+	g := &restoreGroup{names: names}
+	sets := &Sets{}
+	members := make([]*RestoreMember, len(names))
 	for i, name := range names {
 		members[i] = &RestoreMember{name: name, group: g, at: sets.Join(ids[i], slices.Delete(slices.Clone(ids), i, i+1)), idle: sync.OnceFunc(g.busy.Done)}
 		g.busy.Add(1)
@@ -96,7 +98,8 @@ func (m *RestoreMember) End(err error) {
 	default:
 		m.group.mu.Lock()
 		defer m.group.mu.Unlock()
-		if m.failed = true; m.group.cause == nil {
+		m.failed = true
+		if m.group.cause == nil {
 			m.group.cause = m.named(err)
 		}
 		m.at.Leave()

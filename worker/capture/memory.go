@@ -46,7 +46,8 @@ func (c *Capture) copyChangedPages(ctx context.Context, o RoundOptions) (found t
 // RestOfMemory copies the others: untracked pages, and those that are readable only once CRIU is done with them.
 func (c *Capture) copyFrozenPages(ctx context.Context) error {
 	begun := time.Now()
-	if c.changes = c.askTracker(ctx); c.changes == nil {
+	c.changes = c.askTracker(ctx)
+	if c.changes == nil {
 		return nil
 	}
 	scan := time.Since(begun)
@@ -57,7 +58,8 @@ func (c *Capture) copyFrozenPages(ctx context.Context) error {
 	if err := c.changes.HandOver(ctx, c.memory.Pages); err != nil {
 		return errs.Wrap(err, "send what has changed")
 	}
-	private, shared := c.changes.Stats(), c.changes.Shared()
+	private := c.changes.Stats()
+	shared := c.changes.Shared()
 	c.Log.Log(ctx, c.Level, "changes of the frozen tree sent", "changed", private.Emitted, "of", private.Scanned,
 		"changed_shared", shared.Emitted, "of_shared", shared.Scanned, "looked", scan, "took", time.Since(begun))
 	return c.memory.EndPages(nil)

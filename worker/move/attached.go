@@ -29,7 +29,8 @@ const (
 
 // sendAttached has the target install the workload's start files.
 func (f *fileSender) sendAttached(ctx context.Context) error {
-	a, req := f.s.host.cfg.Attached, f.s.req
+	a := f.s.host.cfg.Attached
+	req := f.s.req
 	if a == nil || len(req.Inventory.Attached) == 0 {
 		return nil
 	}

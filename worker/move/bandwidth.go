@@ -50,7 +50,8 @@ func (b *bandwidth) change(f func()) {
 	var ids []migration.ID
 	var own []int64
 	for id, s := range b.of {
-		ids, own = append(ids, id), append(own, s.own)
+		ids = append(ids, id)
+		own = append(own, s.own)
 	}
 	for i, n := range shares(b.host, own) {
 		b.of[ids[i]].set(n)

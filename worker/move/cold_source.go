@@ -87,7 +87,8 @@ func (c *coldSource) copyFiles(ctx context.Context) error {
 // BeforeRound implements capture.Schedule. It sets the round's priority, and starts to report it.
 func (c *coldSource) BeforeRound(context.Context) (capture.RoundOptions, error) {
 	c.begun = time.Now()
-	n, priority := c.src.progress().Round+1, c.src.priority.ordinary()
+	n := c.src.progress().Round + 1
+	priority := c.src.priority.ordinary()
 	if n > coldRounds {
 		priority = pace.Closing
 	}

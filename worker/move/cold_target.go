@@ -45,7 +45,8 @@ func (c *coldTarget) work(ctx context.Context) error {
 		}
 		return c.t.reservation.Sync(ctx)
 	}
-	c.stream, c.in = transfer.NewReceiver(in), in
+	c.stream = transfer.NewReceiver(in)
+	c.in = in
 	var member *barrier.Member
 	if c.t.isMixed() {
 		member = c.t.host.sets.Join(c.t.req.Migration, c.t.req.With)
@@ -59,7 +60,8 @@ func (c *coldTarget) work(ctx context.Context) error {
 		c.t.log.Warn("cannot stop the stream cleanly", "error", stuck)
 	}
 	go c.stream.Close()
-	c.stream, c.in = nil, nil
+	c.stream = nil
+	c.in = nil
 	if err == nil {
 		member.Follow()               // the live members may have waited for the files of a common volume
 		_ = member.Wait(ctx, allHeld) // if another has failed, the verdict is ABORT

@@ -24,9 +24,9 @@ const (
 	longBlackout = 500 * time.Millisecond
 	// briefWait is too short for such a tree to lose its clients, and with them its processes and sockets.
 	briefWait = 10 * time.Second
-	// mostClosing is the number of pages (1 GiB) above which rounds still leave the CPUs to other processes, as long as
+	// maxClosing is the number of pages (1 GiB) above which rounds still leave the CPUs to other processes, as long as
 	// each round halves what is left.
-	mostClosing = 1 << 18
+	maxClosing = 1 << 18
 )
 
 // Limits are what the user allows a source.
@@ -117,7 +117,9 @@ func (s RoundsState) Next(l Limits, rounds []RoundCost, p Prediction) (RoundsSta
 	case s.Throttle > 0 && !s.throttleTried(l, rounds):
 		return s, again
 	case s.Throttle < l.Throttle:
-		s.Throttle, s.rounds, s.Best = min(s.Throttle+throttleStep, l.Throttle), 0, p.Blackout
+		s.Throttle = min(s.Throttle+throttleStep, l.Throttle)
+		s.rounds = 0
+		s.Best = p.Blackout
 		return s, again
 	case l.Strict:
 		return s, giveUp
@@ -162,14 +164,14 @@ func (s RoundsState) Closes(l Limits, rounds []RoundCost) bool {
 		return false
 	}
 	last := rounds[n-1]
-	return last.Closing || last.Track.Emitted <= mostClosing || 2*last.Track.Emitted > rounds[n-2].Track.Emitted
+	return last.Closing || last.Track.Emitted <= maxClosing || 2*last.Track.Emitted > rounds[n-2].Track.Emitted
 }
 
 // yieldedForSize reports whether the last round left the CPUs to others only because many pages were left. If such a
 // round has stalled, a closing round may still catch up.
 func yieldedForSize(l Limits, rounds []RoundCost) bool {
 	n := len(rounds)
-	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
+	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > maxClosing
 }
 
 // Waits returns the reason to show while the source waits for a quiet moment, and otherwise the zero Reason.
@@ -183,7 +185,8 @@ func (s RoundsState) Waits(l Limits, now time.Time) reason.Reason {
 		why = reason.New(reason.WaitsForQuiet, "it would be paused for longer than %s, even if it wrote nothing", l.Downtime).
 			WithCommand("unless its hosts become less busy, raise --downtime; --patience sets how long a move waits")
 	}
-	why.Since, why.Until = now.Add(-s.Waited), now.Add(l.Patience-s.Waited)
+	why.Since = now.Add(-s.Waited)
+	why.Until = now.Add(l.Patience - s.Waited)
 	return why
 }
 

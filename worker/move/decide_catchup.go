@@ -13,8 +13,8 @@ const catchUpTime = 200 * time.Millisecond
 const (
 	// fewPages is the number of pages that the freeze sends in less time than CRIU's dump takes.
 	fewPages = 256
-	// mostCatchUps limits the number of catch-up rounds.
-	mostCatchUps = 3
+	// maxCatchUps limits the number of catch-up rounds.
+	maxCatchUps = 3
 )
 
 // catchesUp reports whether catch-up rounds would shorten the blackout after these rounds. They would not if the tree
@@ -35,7 +35,7 @@ func catchesUpAgain(made []workerapi.Round) bool {
 	switch n := len(made); {
 	case n == 0:
 		return true
-	case n >= mostCatchUps || made[n-1].Track.Emitted <= fewPages:
+	case n >= maxCatchUps || made[n-1].Track.Emitted <= fewPages:
 		return false
 	default:
 		return n == 1 || made[n-1].Track.Emitted*10 < made[n-2].Track.Emitted*9

@@ -31,7 +31,8 @@ func predictCold(round time.Duration, past []workerapi.PastMove) workerapi.Expec
 	age := 1.0
 	for _, p := range past {
 		if p.Way == workerapi.WayCold {
-			all, age = append(all, sample{float64(max(p.Took, time.Millisecond)) / float64(migration.ColdGuess), age}), age*decay
+			all = append(all, sample{float64(max(p.Took, time.Millisecond)) / float64(migration.ColdGuess), age})
+			age = age * decay
 		}
 	}
 	return workerapi.Expected{Way: workerapi.WayCold, Own: time.Duration(median(all) * float64(migration.ColdGuess)), Link: round}

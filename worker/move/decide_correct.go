@@ -32,12 +32,15 @@ func correction(past []workerapi.PastMove, way string, own time.Duration) float6
 		}
 		like := float64(min(p.Own, own)) / float64(max(p.Own, own))
 		ratio := min(max(float64(p.Took)/float64(p.Own), 1.0/maxCorrection), maxCorrection)
-		all, age = append(all, sample{ratio, age * like}), age*decay
+		all = append(all, sample{ratio, age * like})
+		age = age * decay
 	}
 	usual := median(all)
-	sum, weight := doubt, doubt
+	sum := doubt
+	weight := doubt
 	for _, s := range all {
-		sum, weight = sum+s.weight*min(max(s.ratio, usual/outlier), usual*outlier), weight+s.weight
+		sum = sum + s.weight*min(max(s.ratio, usual/outlier), usual*outlier)
+		weight = weight + s.weight
 	}
 	return sum / weight
 }
@@ -53,7 +56,8 @@ func median(all []sample) float64 {
 		half += s.weight / 2
 	}
 	for _, s := range all {
-		if half -= s.weight; half <= 0 {
+		half -= s.weight
+		if half <= 0 {
 			return s.ratio
 		}
 	}

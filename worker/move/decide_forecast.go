@@ -18,7 +18,9 @@ const (
 // and link behave as in the last round, and that writes are spread evenly over the pages, so twice the time dirties
 // fewer than twice the pages.
 func forecast(l Limits, made []RoundCost, pages uint64, c Costs) workerapi.Forecast {
-	now, measured, all := predict(made, pages, c), made[len(made)-1], float64(max(pages, 1))
+	now := predict(made, pages, c)
+	measured := made[len(made)-1]
+	all := float64(max(pages, 1))
 	found := min(float64(measured.Track.Emitted)/all, maxFound)
 	writes := -all / max(measured.Since, time.Millisecond).Seconds() * math.Log(1-found)
 	paced := measured.Paced + measured.Files.Paced
@@ -36,10 +38,13 @@ func forecast(l Limits, made []RoundCost, pages uint64, c Costs) workerapi.Forec
 		dirty := all * -math.Expm1(-writes*since.Seconds()*float64(100-s.Throttle)/100/all)
 		files := measured.Files
 		longer := since.Seconds() / max(measured.Since, time.Millisecond).Seconds()
-		files.Sent, files.Paced = int64(float64(files.Sent)*longer), 0
+		files.Sent = int64(float64(files.Sent) * longer)
+		files.Paced = 0
 		wire := dirty*now.pageWire + measured.filesWire()*longer
 		stats := measured.Track
-		stats.Scanned, stats.Emitted, stats.Again = pages, uint64(dirty), 0
+		stats.Scanned = pages
+		stats.Emitted = uint64(dirty)
+		stats.Again = 0
 		closing := s.Closes(l, rounds)
 		last = RoundCost{Closing: closing, Since: since, Throttle: throttle, Files: files, Shape: measured.Shape, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
 			N: last.N + 1, Track: stats, PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
@@ -58,7 +63,9 @@ func forecast(l Limits, made []RoundCost, pages uint64, c Costs) workerapi.Forec
 	if do == giveUp && last.N == 1 { // after one round all pages count as dirty
 		then = now
 	}
-	out.Rounds, out.Throttle, out.Blackout = last.N, s.Throttle, then.Blackout
+	out.Rounds = last.N
+	out.Throttle = s.Throttle
+	out.Blackout = then.Blackout
 	out.File = then.Culprit(l.Downtime)
 	out.WireBytes += uint64(then.wire)
 	switch {

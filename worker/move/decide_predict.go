@@ -65,8 +65,8 @@ const (
 	coarseShare = 0.25
 	// largeTree is how many times the fixed costs a tree must take, without any writes, to count as large.
 	largeTree = 4
-	// mostCrowded caps the slowdown expected from other programs.
-	mostCrowded = 3
+	// maxCrowded caps the slowdown expected from other programs.
+	maxCrowded = 3
 	// defaultPageWire is what a page takes on the wire until it has been measured, in bytes.
 	defaultPageWire = 4096 + 64
 	// defaultRate is the link's rate until it has been measured, in bytes a second: a gigabit.
@@ -184,14 +184,18 @@ func (p Prediction) Culprit(allowed time.Duration) string {
 // (track.Exact), but cost little on the wire.
 func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	p := Prediction{Rate: defaultRate, pageWire: defaultPageWire}
-	sent, wire, measured := uint64(0), 0.0, false
+	sent := uint64(0)
+	wire := 0.0
+	measured := false
 	for _, r := range rounds {
-		sent, wire = sent+r.PagesSent, wire+r.pageWire()
+		sent = sent + r.PagesSent
+		wire = wire + r.pageWire()
 		if sending := r.sending(); r.WireBytes >= minSample && sending > 0 {
 			// A short round is mostly overhead, and one that reads much and sends little is bound by the CPUs. Both can
 			// only raise the estimate.
 			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= max(shortRound, 3*r.reading()) || rate > p.Rate {
-				p.Rate, measured = rate, true
+				p.Rate = rate
+				measured = true
 			}
 			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // this measured the limit, which the freeze lifts
 				p.Rate = max(p.Rate, defaultRate)
@@ -201,10 +205,14 @@ func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	if sent > 0 {
 		p.pageWire = wire / float64(sent)
 	}
-	dirty, read, mappings := float64(pages), float64(pages), uint64(0)
-	files, scan := 0.0, time.Duration(0) // wire bytes of changed files, and the time to find them
+	dirty := float64(pages)
+	read := float64(pages)
+	mappings := uint64(0)
+	files := 0.0
+	scan := time.Duration(0) // wire bytes of changed files, and the time to find them
 	if n := len(rounds); n >= 1 {
-		mappings, files = rounds[n-1].Track.Mappings, rounds[n-1].filesWire()
+		mappings = rounds[n-1].Track.Mappings
+		files = rounds[n-1].filesWire()
 	}
 	if n := len(rounds); n >= 2 {
 		last := rounds[n-1]
@@ -227,8 +235,9 @@ func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	p.Link = seconds(p.wire / p.Rate)
 	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.Link = max(0, p.Link-c.hidden)
-	reading, sending := float64(time.Duration(read)*c.dirty), p.Link // what the writes cost
-	var bare time.Duration                                           // Own without writes, files and load
+	reading := float64(time.Duration(read) * c.dirty)
+	sending := p.Link      // what the writes cost
+	var bare time.Duration // Own without writes, files and load
 	if n := len(rounds); n >= 1 {
 		p.Own += rounds[n-1].Shape.processesCost(uint64(rounds[n-1].Track.Processes), mappings) + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own += rounds[n-1].Shape.cost()
@@ -239,7 +248,8 @@ func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	}
 	slower := correction(c.Past, c.Way, p.Own)
 	p.Blackout = time.Duration(float64(p.Own)*slower) + p.Link
-	p.Floor, p.large = time.Duration(float64(bare)*slower), bare > largeTree*c.fixed
+	p.Floor = time.Duration(float64(bare) * slower)
+	p.large = bare > largeTree*c.fixed
 	p.idle = p.Blackout - time.Duration(reading*slower) - sending
 	if n := len(rounds); n >= 1 {
 		p.least = time.Duration(float64(p.idle) / crowded(rounds))
@@ -260,7 +270,7 @@ func crowded(rounds []RoundCost) float64 {
 	}
 	slices.Sort(loads)
 	if load := loads[len(loads)/4]; load > 1 {
-		return min(1+load, mostCrowded)
+		return min(1+load, maxCrowded)
 	}
 	return 1
 }

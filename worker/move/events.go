@@ -58,7 +58,9 @@ func (d *history) after(n uint64) []workerapi.Event {
 func (s *session) watch(ctx context.Context, n uint64, f func(workerapi.Event) error) error {
 	for {
 		s.mu.Lock()
-		events, changed, over := s.history.after(n), s.history.changed.Next(), s.history.state.Ended()
+		events := s.history.after(n)
+		changed := s.history.changed.Next()
+		over := s.history.state.Ended()
 		s.mu.Unlock()
 		for _, e := range events {
 			if err := f(e); err != nil {

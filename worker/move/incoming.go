@@ -49,7 +49,8 @@ var _ transfer.Placer = (*incoming)(nil)
 
 // Limits bounds what the source may send: the tree's size as the doctor measured it, plus room to grow.
 func (in *incoming) Limits() transfer.Limits {
-	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
+	pages := uint64(max(in.tree.Distinct, 0)) / image.PageSize
+	apart := uint64(max(in.tree.Apart, 0)) / image.PageSize
 	features := commonFeatures | in.features
 	if in.reservation.Wanted() != nil {
 		features |= wantsFiles
@@ -78,7 +79,8 @@ func (in *incoming) inMemory() int64 {
 
 // Open creates the images of a space.
 func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
-	if in.spaces++; in.spaces == 1 {
+	in.spaces++
+	if in.spaces == 1 {
 		in.frozenSince(time.Now())
 		in.take(pace.Hurrying)
 	}

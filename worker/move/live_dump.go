@@ -63,7 +63,8 @@ func (d *finalDump) reportTasks(stats engine.Stats) {
 		stats.CRIUReason = "the two hosts cannot carry connections"
 	}
 	d.src.update(func(st *rules.Session) {
-		st.Progress.CRIUTasks, st.Progress.CRIUReason = stats.CRIUTasks, stats.CRIUReason
+		st.Progress.CRIUTasks = stats.CRIUTasks
+		st.Progress.CRIUReason = stats.CRIUReason
 	})
 }
 
@@ -74,7 +75,8 @@ func (d *finalDump) options() engine.Options {
 	o.ResetConnections = d.src.req.Options.ResetConnections
 	o.CarryConnections = d.src.out.Features()&takesConnections != 0
 	o.CarryTasks = o.CarryConnections && !d.src.host.cfg.CRIUTasks
-	o.InSet, o.SetEnds = !d.src.set.alone(), d.src.set.ends()
+	o.InSet = !d.src.set.alone()
+	o.SetEnds = d.src.set.ends()
 	o.SetAddresses, o.SetPeers = d.src.set.addresses()
 	return o
 }

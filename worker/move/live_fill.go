@@ -42,7 +42,8 @@ func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bo
 	m.eager = fm.t.req.Options.Fill == workerapi.FillHeld || fm.t.req.Options.Fill == "" && soon && !lean
 	files := filler.Files{Index: m.file}
 	pages, spilled := store.Files()
-	if files.Pages = pages; spilled != nil {
+	files.Pages = pages
+	if spilled != nil {
 		files.Spilled, files.Seals = spilled.Files()
 	}
 	if m.letGo, err = fm.t.reservation.Filler().Start(ctx, fm.t.reservation.Cgroup(), files, m.eager); err != nil {

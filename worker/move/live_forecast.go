@@ -79,11 +79,15 @@ func (f *forecaster) sendRings(ctx context.Context) error {
 
 // read returns the connections to build ahead, and false if all are left to CRIU.
 func (f *forecaster) read() (list image.Carried, ok bool) {
-	root, o, before := f.tree.Tree().Pid, f.tree.Options(), f.segments
+	root := f.tree.Tree().Pid
+	o := f.tree.Options()
+	before := f.segments
 	ownNetwork := proc.Namespace(root, "net") != proc.Namespace(proc.ThisThread, "net")
 	provided := !o.Tuns && slices.ContainsFunc(o.External, func(e string) bool { return strings.HasPrefix(e, "net[") })
 	fits := conns.Tree{Root: root, Cgroup: f.tree.Tree().Cgroup, HasNetwork: !ownNetwork || provided}.Fits()
-	if f.quiet, f.still = 0, 0; !fits || conns.Available() != nil {
+	f.quiet = 0
+	f.still = 0
+	if !fits || conns.Available() != nil {
 		return list, false
 	}
 	list, err := f.lister.Quiet(proc.Below(root))
@@ -92,7 +96,8 @@ func (f *forecaster) read() (list image.Carried, ok bool) {
 	}
 	// In its host's network, a connection at another address may get a new one, or collide with one of the target's.
 	moves := f.address()
-	f.quiet, f.segments = list.Count(), make(map[uint32]uint32, list.Count())
+	f.quiet = list.Count()
+	f.segments = make(map[uint32]uint32, list.Count())
 	for i := range list.Tables {
 		t := &list.Tables[i]
 		t.Connections = slices.DeleteFunc(t.Connections, func(c image.CarriedConnection) bool {
@@ -114,13 +119,13 @@ func (f *forecaster) address() netip.Addr {
 	return p.Addr()
 }
 
-// mostForecast limits the bytes of a forecast: about two million connections.
-const mostForecast = 256 << 20
+// maxForecastBytes limits the bytes of a forecast: about two million connections.
+const maxForecastBytes = 256 << 20
 
 // takeForecast reads a forecast on the target, and waits until the restore has built it. The source then freezes the tree no
 // sooner. It drops the forecast if the restore is not ready for one.
 func (in *incoming) takeForecast(of conns.Topic, r io.Reader) error {
-	list, err := io.ReadAll(io.LimitReader(r, mostForecast))
+	list, err := io.ReadAll(io.LimitReader(r, maxForecastBytes))
 	if err != nil {
 		return err
 	}

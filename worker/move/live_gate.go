@@ -48,8 +48,10 @@ func (g *connectionGate) shut(set *sourceSet) {
 
 // open admits new connections again. A frozen tree does not wait for that. It is idempotent.
 func (g *connectionGate) open() {
-	gate, diversion := g.gate, g.diversion
-	g.gate, g.diversion = nil, nil
+	gate := g.gate
+	diversion := g.diversion
+	g.gate = nil
+	g.diversion = nil
 	g.background.Go(func() {
 		if gate != nil { // first, or it would drop the requests that have waited
 			gate.Open()

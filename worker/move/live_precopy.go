@@ -175,7 +175,8 @@ func (c *precopy) publishWait(do Choice, state RoundsState) {
 	}
 	if was := c.s.progress().Waits; why.Text != was.Text {
 		if why.Code == was.Code {
-			why.Since, why.Until = was.Since, was.Until
+			why.Since = was.Since
+			why.Until = was.Until
 		}
 		c.s.publishProgress(func(p *workerapi.Progress) { p.Waits = why })
 	}

@@ -33,7 +33,8 @@ func (r *restorer) start(ctx context.Context, in *incoming) {
 // end cancels an unfinished restore and waits for it. A restored tree stays held.
 func (r *restorer) end() {
 	r.ahead.end()
-	r.in, r.ahead = nil, nil
+	r.in = nil
+	r.ahead = nil
 }
 
 // restoring is one call of rebuild, running in the background.
@@ -45,7 +46,8 @@ type restoring struct {
 
 // restoreAhead starts a restore that waits for its images.
 func (r *restorer) restoreAhead(ctx context.Context) *restoring {
-	run, over := &restoring{images: make(chan struct{}), ended: make(chan error, 1)}, make(chan struct{})
+	run := &restoring{images: make(chan struct{}), ended: make(chan error, 1)}
+	over := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer close(over)
@@ -79,7 +81,8 @@ func (r *restorer) finish(ctx context.Context) error {
 		return err
 	}
 	r.t.log.Info("tree rebuilt", "took", time.Since(begun))
-	if r.t.pid = r.hold.Pid(); r.in.datagrams != nil {
+	r.t.pid = r.hold.Pid()
+	if r.in.datagrams != nil {
 		r.t.reservation.ExpectDatagrams(*r.in.datagrams)
 	}
 	return nil

@@ -105,7 +105,8 @@ func (c *precopy) publishFallback(why string) {
 
 // publishRounds publishes the history of rounds, and the pause that it predicts for a tree of that many pages.
 func (c *precopy) publishRounds(pages uint64) {
-	now, costs := c.out.Progress(), c.costs()
+	now := c.out.Progress()
+	costs := c.costs()
 	expected := predict(c.rounds, pages, costs)
 	var rounds []workerapi.Round
 	for _, r := range c.rounds {
@@ -173,7 +174,8 @@ func (c *precopy) shape() (shape TreeShape) {
 	}
 	shape.Sockets = len(sockets)
 	if c.isLazy() {
-		shape.Carried, shape.Rebuilt = c.forecaster.quiet, c.forecaster.quiet-c.forecaster.still
+		shape.Carried = c.forecaster.quiet
+		shape.Rebuilt = c.forecaster.quiet - c.forecaster.still
 	}
 	if c.isLazy() && c.forecaster.enabled() && !c.s.host.cfg.CRIUTasks {
 		shape.PlainThreads, shape.PlainForks = tasks.Estimate(pids, c.tree.Options().NoRing)

@@ -107,7 +107,8 @@ func (l *liveSource) do(ctx context.Context, op rules.Op) (err error) {
 			l.src.awaitServers(ctx, l.src.coldMembers())
 		}
 		l.endWatch(ctx)
-		if l.src.takeBack(); l.hold != nil {
+		l.src.takeBack()
+		if l.hold != nil {
 			err = l.hold.Abort(ctx)
 		}
 	case rules.EndTree:
@@ -186,7 +187,8 @@ func (l *liveSource) dumpAndHold(ctx context.Context) error {
 	}
 	// The freeze began no later than the engine reported it. The engine's figure may show that it began earlier, but must
 	// not make it later: the figure leaves out the hooks that have run since the engine finished.
-	f, reported := hold.Stats().Frozen, l.src.snapshot().FrozenAt
+	f := hold.Stats().Frozen
+	reported := l.src.snapshot().FrozenAt
 	if began := time.Now().Add(-f); f > 0 && (reported.IsZero() || began.Before(reported)) {
 		l.src.setFrozen(began)
 	}

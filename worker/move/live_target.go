@@ -31,7 +31,8 @@ type liveTarget struct {
 }
 
 func newLiveTarget(t *target) *liveTarget {
-	set, fill := &targetSet{t: t}, &fillMonitor{t: t}
+	set := &targetSet{t: t}
+	fill := &fillMonitor{t: t}
 	return &liveTarget{
 		t: t, set: set, fill: fill, restore: &restorer{t: t, set: set}, probation: &probation{t: t, fill: fill}, cache: &storeCache{t: t},
 	}
@@ -52,9 +53,12 @@ func (l *liveTarget) work(ctx context.Context) error {
 		return err
 	}
 	in := &incoming{ctx: ctx, reservation: l.t.reservation, images: l.t.reservation.Images(), migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
-	in.shared, in.begun = NewSharedMemory(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
-	in.lean, in.shared.OwnIPC = l.lean, l.t.req.Inventory.OwnIPCNS
-	in.features, in.forecasts = l.t.host.cfg.connectionFeatures(), make(chan hooks.Forecast)
+	in.shared = NewSharedMemory(l.t.req.Inventory.Memory().Distinct)
+	in.begun = make(chan struct{})
+	in.lean = l.lean
+	in.shared.OwnIPC = l.t.req.Inventory.OwnIPCNS
+	in.features = l.t.host.cfg.connectionFeatures()
+	in.forecasts = make(chan hooks.Forecast)
 	defer in.shared.Close()
 	stream := transfer.NewReceiver(in)
 	keep := !l.t.req.DryRun // a dry run caches pages only if it has taken some from the cache
@@ -76,14 +80,16 @@ func (l *liveTarget) work(ctx context.Context) error {
 		keep = true
 		l.cache.seed(ctx, store, cached)
 	}
-	l.stream, l.in = stream, in
+	l.stream = stream
+	l.in = in
 	l.restore.start(ctx, in)
 	defer func() {
 		if err := stream.Stop(); err != nil { // before what it fills is closed
 			l.t.log.Warn("cannot stop the stream cleanly", "error", err)
 		}
 		l.restore.end()
-		l.stream, l.in = nil, nil
+		l.stream = nil
+		l.in = nil
 	}()
 	if _, err := l.t.run(ctx, rules.Receiving); err != nil {
 		l.t.pacer.end()
@@ -212,7 +218,8 @@ func (l *liveTarget) letClientsIn(ctx context.Context) {
 // refuse asks the engine to kill the held copy.
 func (l *liveTarget) refuse(ctx context.Context) {
 	l.t.decided()
-	if l.refusal = nil; l.restore.hold == nil {
+	l.refusal = nil
+	if l.restore.hold == nil {
 		return
 	}
 	if err := l.restore.hold.Abort(ctx); !errors.Is(err, engine.ErrDecided) { // discard kills a released tree

@@ -20,7 +20,8 @@ type storeCache struct {
 
 // seed copies the tree's pages from the page cache into the store. The move also works without them.
 func (c *storeCache) seed(ctx context.Context, store *transfer.Store, cached *transfer.Kept) {
-	begun, had := time.Now(), cached.Pages()
+	begun := time.Now()
+	had := cached.Pages()
 	limited, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	n, err := store.Stock(limited, cached)

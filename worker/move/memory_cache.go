@@ -76,7 +76,9 @@ func (e *cacheEntry) Finish(pages *transfer.Kept) {
 	current := a.cache[e.workload] == e
 	switch {
 	case pages != nil && current:
-		e.pages, e.bytes, e.until = pages, int64(pages.Pages())*image.PageSize, time.Now().Add(a.cfg.Stores.Keep)
+		e.pages = pages
+		e.bytes = int64(pages.Pages()) * image.PageSize
+		e.until = time.Now().Add(a.cfg.Stores.Keep)
 	case current:
 		delete(a.cache, e.workload)
 	case pages != nil: // the entry was dropped meanwhile
@@ -220,7 +222,8 @@ func (a *memoryAccount) makeRoomLocked(all workload.Room, coming string) {
 			if e.workload == coming {
 				continue
 			}
-			if total += e.bytes; oldest == nil || e.until.Before(oldest.until) {
+			total += e.bytes
+			if oldest == nil || e.until.Before(oldest.until) {
 				oldest = e
 			}
 		}

@@ -33,7 +33,8 @@ func (a *memoryAccount) Widen(id migration.ID, bytes int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r, ok := a.reserved[id]
-	if r.tree += bytes; !ok || r.unused() > a.availableLocked(all, id).Memory {
+	r.tree += bytes
+	if !ok || r.unused() > a.availableLocked(all, id).Memory {
 		return errs.New(errs.Refused, "the service's memory goes through CRIU's images, so it exists twice, and %s has only %d MiB free",
 			a.cfg.Host, all.Memory>>20).WithNext("choose another host or free memory on %s", a.cfg.Host)
 	}

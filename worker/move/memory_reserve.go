@@ -62,7 +62,8 @@ func (a *memoryAccount) grow(id migration.ID, store int64) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	had, measured := a.reserved[id], all
+	had := a.reserved[id]
+	measured := all
 	all.Memory += had.tree + had.store - had.unused() // add back what it already uses
 	room := a.availableLocked(all, id)
 	left := room.Memory - had.tree
@@ -101,7 +102,8 @@ func (a *memoryAccount) Observe(id migration.ID, store *os.File, inPlace func() 
 		pages.Close()
 		return nil
 	}
-	r.pages, r.used = pages, func() int64 { return allocated(pages) + inPlace() }
+	r.pages = pages
+	r.used = func() int64 { return allocated(pages) + inPlace() }
 	a.reserved[id] = r
 	return nil
 }

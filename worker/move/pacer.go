@@ -43,7 +43,8 @@ var workloadsGroup = sync.OnceValue(func() string {
 func (p *pacer) take(nice *pace.Nice, s pace.Priority, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.nice, p.group = nice, group
+	p.nice = nice
+	p.group = group
 	return p.takeLocked(s)
 }
 
@@ -68,7 +69,8 @@ func (p *pacer) takeLocked(s pace.Priority) (changed bool) {
 func (p *pacer) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended = true; p.leave != nil {
+	p.ended = true
+	if p.leave != nil {
 		p.leave()
 	}
 }
@@ -90,7 +92,8 @@ func (p *pacer) rest(ctx context.Context) time.Duration {
 	if p.leave != nil {
 		p.takeLocked(p.priority) // pressAt may have passed within the round
 	}
-	yield, lasts := p.yield, p.lasts
+	yield := p.yield
+	lasts := p.lasts
 	p.mu.Unlock()
 	if yield == nil {
 		return 0

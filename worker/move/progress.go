@@ -48,8 +48,10 @@ type roundReporter struct {
 // startReporter publishes the progress of a round periodically, until stop is called.
 func startReporter(s *session, out *outgoing, round int, pages uint64) *roundReporter {
 	r := &roundReporter{s: s, out: out, round: round, pages: pages}
-	before, begun := out.Progress(), time.Now()
-	ended, done := make(chan struct{}), make(chan struct{})
+	before := out.Progress()
+	begun := time.Now()
+	ended := make(chan struct{})
+	done := make(chan struct{})
 	r.stop = sync.OnceFunc(func() {
 		close(ended)
 		<-done
@@ -91,13 +93,18 @@ func (r *roundReporter) report(sofar roundSoFar) {
 		if p.PagesTotal == 0 { // no round has counted them yet
 			p.PagesTotal = r.pages
 		}
-		sofar.pages, sofar.limit = p.PagesTotal, p.Limit
+		sofar.pages = p.PagesTotal
+		sofar.limit = p.Limit
 		if made := len(p.Rounds); made > 0 {
 			sofar.previous = p.Rounds[made-1].Took
 		} else {
 			sofar.files = r.s.req.Inventory.Dirty
 		}
-		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.Rate = r.round, sofar.now.PagesSent, sofar.now.PagesFound, sofar.now.WireBytes, sofar.now.Rate
+		p.Round = r.round
+		p.PagesSent = sofar.now.PagesSent
+		p.PagesFound = sofar.now.PagesFound
+		p.WireBytes = sofar.now.WireBytes
+		p.Rate = sofar.now.Rate
 		p.PagesLeft, p.TimeLeft = sofar.left()
 	})
 }

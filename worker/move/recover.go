@@ -165,7 +165,8 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree *service
 	}
 	up := rules.TakeUp(p, found)
 	s.update(func(st *rules.Session) {
-		if *st = up.Session; up.Why != "" {
+		*st = up.Session
+		if up.Why != "" {
 			s.failed = s.why(up.Why)
 		}
 	})
@@ -273,7 +274,8 @@ func resumeTarget(ctx context.Context, s *session, reservation *service.Reservat
 	t := newTarget(s)
 	t.reservation = reservation
 	if p.Held != nil {
-		t.pid, t.heldAt = p.Held.Pid, files.Moment{Wall: p.Held.At, Uptime: p.Held.Uptime}
+		t.pid = p.Held.Pid
+		t.heldAt = files.Moment{Wall: p.Held.At, Uptime: p.Held.Uptime}
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
 	t.strategy.resume(ctx, program)

@@ -188,7 +188,9 @@ func (r *Registry) begin(ctx context.Context, s *session) error {
 
 // forJournal strips the fields that only opening needs. An inventory can be megabytes.
 func forJournal(req workerapi.OpenRequest) workerapi.OpenRequest {
-	req.Inventory, req.Past, req.HostLimit = workerapi.Inventory{}, nil, nil
+	req.Inventory = workerapi.Inventory{}
+	req.Past = nil
+	req.HostLimit = nil
 	return req
 }
 
@@ -262,7 +264,8 @@ func (r *Registry) addLocked(s *session) {
 		if !r.sessions[id].over() {
 			continue
 		}
-		if over++; over > endedKept {
+		over++
+		if over > endedKept {
 			delete(r.sessions, id)
 			r.order = slices.Delete(r.order, i, i+1)
 		}

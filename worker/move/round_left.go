@@ -33,7 +33,8 @@ func (r roundSoFar) left() (pages uint64, took time.Duration) {
 	unsent := min(r.now.WaitingBytes, packed-min(packed, r.now.WireBytes-r.before.WireBytes))
 	sent := 1 - float64(unsent)/float64(max(packed, 1)) // the share of what was read
 
-	read, unread := r.now.PagesOffered-r.before.PagesOffered, uint64(0)
+	read := r.now.PagesOffered - r.before.PagesOffered
+	unread := uint64(0)
 	if r.stage == readingMemory {
 		unread = r.pages - min(r.pages, read)
 	}
@@ -52,14 +53,16 @@ func (r roundSoFar) left() (pages uint64, took time.Duration) {
 
 	// The rest goes at the pace so far. The rate on the wire would mislead: cached and compressed pages hardly use it.
 	files := float64(r.now.FileBytes - r.before.FileBytes)
-	bytesRead, bytesUnread := float64(read*image.PageSize)+files, float64(unread*image.PageSize)+max(0, float64(r.files)-files)
+	bytesRead := float64(read*image.PageSize) + files
+	bytesUnread := float64(unread*image.PageSize) + max(0, float64(r.files)-files)
 	done := bytesRead * sent
 	if done == 0 || bytesUnread == 0 { // nothing shows the pace, or there is more than was expected
 		return pages, 0
 	}
 	paced := time.Duration(float64(r.elapsed) * (bytesUnread + bytesRead - done) / done)
 	if r.previous > 0 {
-		if paced = min(paced, r.previous-r.elapsed); paced <= 0 {
+		paced = min(paced, r.previous-r.elapsed)
+		if paced <= 0 {
 			return pages, 0
 		}
 	}

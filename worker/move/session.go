@@ -177,7 +177,9 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 		return err
 	}
 	s.publish("could not act on "+string(v)+": "+err.Error(), func(st *workerapi.SessionState) {
-		st.Error, st.Next, st.Kind = err.Error(), errs.NextOf(err), errs.KindOf(err).String()
+		st.Error = err.Error()
+		st.Next = errs.NextOf(err)
+		st.Kind = errs.KindOf(err).String()
 	})
 	return errs.New(errs.KindOf(err), "act on the verdict %s on migration %s of %s: %w", v, s.req.Migration, s.req.Spec.Name, err)
 }

@@ -45,13 +45,15 @@ func (set *sourceSet) addresses() (all, peers []netip.Addr) {
 	}
 	ofHost := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	for _, inv := range members {
-		all, ofHost = append(all, inv.Container.Addresses()...), append(ofHost, inv.Container.HostAddresses()...)
+		all = append(all, inv.Container.Addresses()...)
+		ofHost = append(ofHost, inv.Container.HostAddresses()...)
 		if own, err := netip.ParsePrefix(inv.Spec.Address); err == nil && !inv.Spec.HasOwnNetwork() {
 			ofHost = append(ofHost, own.Addr())
 		}
 	}
 	for _, inv := range others {
-		if peers = append(peers, inv.Container.Addresses()...); !inv.OwnNetNS && set.s.req.Inventory.OwnNetNS {
+		peers = append(peers, inv.Container.Addresses()...)
+		if !inv.OwnNetNS && set.s.req.Inventory.OwnNetNS {
 			peers = append(peers, ofHost...)
 		}
 	}
@@ -66,7 +68,8 @@ func (set *sourceSet) bridged() (b sockets.Bridged) {
 	}
 	b.Near, _ = set.addresses() // with loopback, over which a member that joins its network reaches it
 	if slices.ContainsFunc(set.others(), func(inv workerapi.Inventory) bool { return !inv.OwnNetNS }) {
-		b.Own, b.Published = own, tcpPorts(set.s.req.Inventory)
+		b.Own = own
+		b.Published = tcpPorts(set.s.req.Inventory)
 	}
 	return b
 }

@@ -30,7 +30,8 @@ func (set *sourceSet) alone() bool { return set.member == nil }
 // shareVolumes divides the volumes that the tree has in common among the members.
 func (set *sourceSet) shareVolumes(ctx context.Context) error {
 	c, err := set.s.commonVolumes(ctx)
-	if set.sharesVolumes = c != nil; !set.sharesVolumes {
+	set.sharesVolumes = c != nil
+	if !set.sharesVolumes {
 		return err
 	}
 	return set.tree.ShareVolumes(ctx, c)
@@ -67,7 +68,8 @@ func (set *sourceSet) waitAndInspect(ctx context.Context, p barrier.Point) (*soc
 	}
 	own := sockets.PairedTree{Name: set.s.req.Spec.Name}
 	if t := set.tree.Tree(); set.s.req.Spec.Traits().SetNetwork {
-		own.Pids, own.NetNS = proc.Tree(t.Pid, t.Cgroup), proc.Path(t.Pid, "ns/net")
+		own.Pids = proc.Tree(t.Pid, t.Cgroup)
+		own.NetNS = proc.Path(t.Pid, "ns/net")
 	} else if !set.s.req.Inventory.OwnNetNS {
 		own.Pids = proc.Tree(t.Pid, t.Cgroup)
 	}

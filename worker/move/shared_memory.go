@@ -71,16 +71,19 @@ func NewSharedMemory(ahead int64) *SharedMemory {
 // for anonymous memory. With OwnIPC, a segment's file is the segment itself.
 // Call it once, before any method other than Bytes and Close.
 func (m *SharedMemory) Begin(pieces []SharedPiece) error {
-	pieces, most := distinct(pieces), MaxSharedPieces
+	pieces = distinct(pieces)
+	most := MaxSharedPieces
 	var segments map[uint64]*os.File
 	if m.OwnIPC {
-		if m.ipc, segments = makeSegments(pieces[:min(len(pieces), most-1)]); m.ipc != nil {
+		m.ipc, segments = makeSegments(pieces[:min(len(pieces), most-1)])
+		if m.ipc != nil {
 			most-- // the namespace takes a descriptor too
 		}
 	}
 	defer func() { osfile.CloseAll(slices.Collect(maps.Values(segments))) }()
 	for i := range most {
-		p, file := SharedPiece{Name: zeroName}, (*os.File)(nil)
+		p := SharedPiece{Name: zeroName}
+		file := (*os.File)(nil)
 		if i < len(pieces) {
 			p = pieces[i]
 		}
@@ -188,7 +191,8 @@ func (m *SharedMemory) Open(dir string, id uint64) (transfer.PageWriter, error) 
 			return nil, errs.New(errs.Failed, "read which memory is shared: %w", err)
 		}
 	}
-	p, like := m.piece(id), m.like[id]
+	p := m.piece(id)
+	like := m.like[id]
 	if p == nil {
 		return nil, nil //nolint:nilnil // it goes another way
 	}
@@ -220,7 +224,8 @@ func (m *SharedMemory) read(dir string) error {
 	if err != nil || len(files)+len(segments) == 0 {
 		return err
 	}
-	m.dir, m.like = dir, map[uint64]likeness{}
+	m.dir = dir
+	m.like = map[uint64]likeness{}
 	for _, one := range files {
 		m.like[one.ID] = likeness{file: one}
 	}
@@ -276,7 +281,8 @@ func (m *SharedMemory) Finish(dir string) error {
 			}
 		}
 	}
-	files, segments := map[uint64]string{}, map[uint64]string{}
+	files := map[uint64]string{}
+	segments := map[uint64]string{}
 	for id, name := range m.given {
 		if m.like[id].segment.Size == 0 {
 			files[id] = name

@@ -80,7 +80,8 @@ func newSource(s *session) *source {
 	} else {
 		src.strategy = &liveSource{src: src}
 	}
-	s.side, s.asSource = src, src
+	s.side = src
+	s.asSource = src
 	return src
 }
 

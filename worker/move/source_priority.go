@@ -29,7 +29,8 @@ func (p *sourcePriority) ordinary() pace.Priority {
 
 // set sets the priority on both hosts.
 func (p *sourcePriority) set(to pace.Priority) error {
-	if p.current = to; !p.pacer.take(p.s.host.cfg.Nice, to, p.tree.Tree().Cgroup) {
+	p.current = to
+	if !p.pacer.take(p.s.host.cfg.Nice, to, p.tree.Tree().Cgroup) {
 		return nil
 	}
 	p.sentAt = time.Now()

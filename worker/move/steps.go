@@ -109,7 +109,9 @@ func (s *session) publishFailure() {
 	s.log.Error("session failed", "error", err)
 	s.event(err.Error(), func(st *rules.Session) {
 		st.Done(rules.TellFailed, st.Verdict)
-		st.Error, st.Next, st.Kind = err.Error(), errs.NextOf(err), errs.KindOf(err).String()
+		st.Error = err.Error()
+		st.Next = errs.NextOf(err)
+		st.Kind = errs.KindOf(err).String()
 	})
 }
 

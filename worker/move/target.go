@@ -65,7 +65,8 @@ func newTarget(s *session) *target {
 	} else {
 		t.strategy = newLiveTarget(t)
 	}
-	s.side, s.asTarget = t, t
+	s.side = t
+	s.asTarget = t
 	return t
 }
 
@@ -141,7 +142,8 @@ func (t *target) decided() {
 func (t *target) noteRelease() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.releasedAt = time.Now(); !t.frozeAt.IsZero() {
+	t.releasedAt = time.Now()
+	if !t.frozeAt.IsZero() {
 		t.blackout = time.Since(t.frozeAt)
 	}
 }
@@ -172,6 +174,7 @@ func (t *target) discard(ctx context.Context, refusal error) error {
 
 func (t *target) refreshLocked(st *workerapi.SessionState) {
 	st.Pause = t.pauseSteps()
-	st.FrozenFor, st.ReleasedAt = t.blackout, t.releasedAt
+	st.FrozenFor = t.blackout
+	st.ReleasedAt = t.releasedAt
 	st.Filling = t.strategy.incompleteLocked()
 }

@@ -64,7 +64,8 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 		got transfer.Result
 		err error
 	}
-	served, over := make(chan outcome), make(chan struct{})
+	served := make(chan outcome)
+	over := make(chan struct{})
 	defer close(over)
 	for {
 		var end outcome

@@ -20,7 +20,10 @@ type leanReservation struct {
 
 // reserveMemory reserves memory for the tree and its store, falling back to a lean reservation.
 func (l *liveTarget) reserveMemory() error {
-	id, name, m, account := l.t.req.Migration, l.t.req.Spec.Name, l.t.req.Inventory.Memory(), l.t.host.memory
+	id := l.t.req.Migration
+	name := l.t.req.Spec.Name
+	m := l.t.req.Inventory.Memory()
+	account := l.t.host.memory
 	err := account.Reserve(id, name, m)
 	if err == nil || !l.t.req.Options.MayBeLean(l.t.req.Inventory.Engine) || !account.ReserveLean(id, name, m) {
 		return err

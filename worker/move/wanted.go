@@ -15,8 +15,8 @@ import (
 const (
 	// askWanted is the first byte on a file channel with which the source asks what the target lacks.
 	askWanted = 0xff
-	// mostWanted limits the answer, in bytes.
-	mostWanted = 16 << 20
+	// maxWanted limits the answer, in bytes.
+	maxWanted = 16 << 20
 )
 
 // supply adds the programs and the root that the target lacks to the rounds.
@@ -53,7 +53,7 @@ func (f *fileSender) wanted(ctx context.Context) (w workerapi.Wanted, err error)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if _, err = conn.Write([]byte{askWanted}); err == nil {
-		err = json.NewDecoder(io.LimitReader(conn, mostWanted)).Decode(&w)
+		err = json.NewDecoder(io.LimitReader(conn, maxWanted)).Decode(&w)
 	}
 	return w, err
 }

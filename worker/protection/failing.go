@@ -14,7 +14,8 @@ func (g *Guard) noteHost(w *guarded, host string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	failing := map[string]workload.Failures{} // reports share the old map
-	if maps.Copy(failing, w.status.Failing); err == nil {
+	maps.Copy(failing, w.status.Failing)
+	if err == nil {
 		delete(failing, host)
 	} else {
 		failing[host] = workload.Failures{Count: failing[host].Count + 1, Why: err.Error()}

@@ -124,7 +124,8 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 		w.atOnce = true
 	}
 	if order.Hold != w.order.Hold {
-		w.atOnce, w.status.Covered = true, false
+		w.atOnce = true
+		w.status.Covered = false
 	}
 	w.atOnce = w.atOnce || order.Epoch != w.order.Epoch || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })

@@ -33,7 +33,8 @@ func (g *Guard) run(w *guarded) {
 			continue
 		case <-w.changed: // it may be asked for more often now
 			g.mu.Lock()
-			if next = schedule.Earlier(next, time.Now().Add(w.order.Every)); w.atOnce {
+			next = schedule.Earlier(next, time.Now().Add(w.order.Every))
+			if w.atOnce {
 				next = time.Now()
 			}
 			g.mu.Unlock()
@@ -58,15 +59,18 @@ func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 		return w.restsUntil
 	}
 	ctx, cut := context.WithCancel(w.ctx)
-	w.cancelPoint, w.atOnce = cut, false
-	order, first := w.order, w.taker == nil
+	w.cancelPoint = cut
+	w.atOnce = false
+	order := w.order
+	first := w.taker == nil
 	g.mu.Unlock()
 	taken, sent, err := g.point(ctx, w, order, with)
 	covered := err == nil && taken.Hold(order) != 0
 	if covered {
 		taken.Output.Release()
 	}
-	apart, alone := errors.Is(err, points.ErrApart), errors.Is(err, barrier.ErrAlone)
+	apart := errors.Is(err, points.ErrApart)
+	alone := errors.Is(err, barrier.ErrAlone)
 	if err != nil && !apart {
 		with.Fail(g.whyNone(w, begun, err))
 	}
@@ -96,15 +100,18 @@ func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 		next = time.Now().Add(time.Second)
 	}
 	if err == nil || apart || alone {
-		w.status.Pause, w.status.Sent = taken.Pause, sent
-		w.status.Stops, w.status.Stopped = taken.Stops, taken.Stopped
+		w.status.Pause = taken.Pause
+		w.status.Sent = sent
+		w.status.Stops = taken.Stops
+		w.status.Stopped = taken.Stopped
 	}
 	if err == nil || apart && !alone {
 		w.status.Newest = taken.Time
 	}
 	switch {
 	case err == nil:
-		w.status.Late, w.status.Missed = "", 0
+		w.status.Late = ""
+		w.status.Missed = 0
 	case errors.Is(err, points.ErrOver):
 		g.dismissLocked(w)
 	case w.ctx.Err() != nil: // the order has ended, which has cut the point short
@@ -114,7 +121,8 @@ func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 		if w.status.Late == "" {
 			g.cfg.Log.Warn("no restore point could be taken; it is tried again", "workload", w.name, "error", err)
 		}
-		w.status.Late, w.status.Missed = with.Explain(err).Error(), w.status.Missed+1
+		w.status.Late = with.Explain(err).Error()
+		w.status.Missed++
 	}
 	return next
 }

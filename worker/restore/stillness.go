@@ -29,7 +29,8 @@ func (s *Stillness) Look(beats uint64, now time.Time) time.Duration {
 	} else {
 		s.lasts += min(now.Sub(s.polled), maxPollGap)
 	}
-	s.beats, s.polled = beats, now
+	s.beats = beats
+	s.polled = now
 	return s.lasts
 }
 

@@ -25,8 +25,8 @@ const (
 	// reportAfter is how long a fault lasts before it is a problem of the host. A program may still be starting.
 	reportAfter = 3 * host.DriftEvery
 	lookEvery   = 100 * time.Millisecond
-	// mostNamed is how many ports or jobs a fault names.
-	mostNamed = 5
+	// maxNamed is how many ports or jobs a fault names.
+	maxNamed = 5
 )
 
 // watched is what one watcher remembers of a workload between two looks.
@@ -93,7 +93,8 @@ func (h *Host) lookAtArrival(ctx context.Context, name string, w *watched) (faul
 		func() ([]reason.Reason, error) { return portFaults(r, &w.ports) },
 	} {
 		found, err := check()
-		faults, isKnown = append(faults, found...), isKnown && err == nil
+		faults = append(faults, found...)
+		isKnown = isKnown && err == nil
 	}
 	if len(faults) > 0 || !isKnown {
 		return faults, false
@@ -162,8 +163,8 @@ func portFaults(r records.Record, w *probe.Watch) (faults []reason.Reason, err e
 
 // some lists the first few names.
 func some(names []string) string {
-	if len(names) > mostNamed {
-		names = append(slices.Clip(names[:mostNamed]), "and more")
+	if len(names) > maxNamed {
+		names = append(slices.Clip(names[:maxNamed]), "and more")
 	}
 	return strings.Join(names, ", ")
 }

@@ -28,7 +28,8 @@ func (svc *Service) withFound(ctx context.Context, r records.Record, inCommon bo
 	for _, other := range svc.host.here.Store.Others(r.Spec.Name) {
 		st := workload.Status{Name: other.Spec.Name, Spec: other.Spec, State: other.State}
 		if inCommon {
-			st.Pid, st.Cgroup = other.Pid, other.Place.Cgroup
+			st.Pid = other.Pid
+			st.Cgroup = other.Place.Cgroup
 		}
 		here = append(here, st)
 	}
@@ -70,7 +71,8 @@ const (
 // checkFound rejects the restore point just taken if the tree has started using more directories. The next taker
 // includes them.
 func (t *Taker) checkFound(ctx context.Context) error {
-	begun, had := time.Now(), t.Record
+	begun := time.Now()
+	had := t.Record
 	if begun.Before(t.nextSearch) || had.Spec.IsContainer() { // its driver notices more volumes
 		return nil
 	}

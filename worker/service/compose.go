@@ -32,7 +32,8 @@ type composeProjects struct {
 // list returns the containers of all projects, as they were at most maxAge ago.
 func (c *composeProjects) list(ctx context.Context, maxAge time.Duration) (compose.Containers, error) {
 	c.mu.Lock()
-	all, isRecent := c.all, time.Since(c.listedAt) < maxAge
+	all := c.all
+	isRecent := time.Since(c.listedAt) < maxAge
 	c.mu.Unlock()
 	if isRecent {
 		return all, nil
@@ -42,7 +43,8 @@ func (c *composeProjects) list(ctx context.Context, maxAge time.Duration) (compo
 	all, err := compose.List(ctx)
 	if err == nil {
 		c.mu.Lock()
-		c.all, c.listedAt = all, time.Now()
+		c.all = all
+		c.listedAt = time.Now()
 		c.mu.Unlock()
 	}
 	return all, err
@@ -64,12 +66,14 @@ func (c *composeProjects) Describe(st workload.Status) {
 		return
 	}
 	c.mu.Lock()
-	all, last := c.all.Of(st.Project.Name), c.last
+	all := c.all.Of(st.Project.Name)
+	last := c.last
 	c.mu.Unlock()
 	workloads := map[string]string{} // by container
 	for _, m := range c.host.here.Store.Members(st.Project.Name) {
 		s, name := m.Place.Project()
-		if workloads[name] = m.Spec.Name; all.Named(name).ID == "" {
+		workloads[name] = m.Spec.Name
+		if all.Named(name).ID == "" {
 			all = append(all, compose.Container{Service: s, ID: m.Service.Name, Name: name})
 		}
 	}

@@ -28,7 +28,8 @@ func (c *composeProjects) AfterBoot(ctx context.Context, r *records.Record) bool
 	}
 	wasDown := !slices.ContainsFunc(c.host.here.Store.Members(r.ProjectName()), func(m records.Record) bool { return m.State != workload.Exited || m.StartDue })
 	if wasDown && r.Stopping == "" && r.Service.Pinned {
-		r.State, r.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
+		r.State = workload.Lost
+		r.End = &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
 	}
 	return true
 }
@@ -57,7 +58,11 @@ func (c *composeProjects) confirmEnded(ctx context.Context, members []records.Re
 			if !c.isUnconfirmed(r) || r.Settled != boot {
 				return nil
 			}
-			if r.Boot, r.Migration, r.Role, r.Uncleared = boot, "", "", false; r.Stopping == "" {
+			r.Boot = boot
+			r.Migration = ""
+			r.Role = ""
+			r.Uncleared = false
+			if r.Stopping == "" {
 				r.Service.MarkReturn()
 			}
 			if err := manager.ReinstateStarts(c.host.driver(r.Spec).Guard.Guarded(r)); err != nil {
@@ -65,7 +70,8 @@ func (c *composeProjects) confirmEnded(ctx context.Context, members []records.Re
 			}
 			return c.host.here.Store.Put(r)
 		})
-		if e.supervise(); err != nil {
+		e.supervise()
+		if err != nil {
 			c.host.here.Log.Warn("cannot give a service back to compose; retrying", "workload", e.Name, "error", err)
 		}
 	}

@@ -54,22 +54,28 @@ func (s service) isDone() bool {
 
 // problem returns the zero Reason if the service is as it should be.
 func (s service) problem() reason.Reason {
-	member, code, how := s.record.Spec.Name, reason.ServiceDown, ""
+	member := s.record.Spec.Name
+	code := reason.ServiceDown
+	how := ""
 	fix := fmt.Sprintf("`docker logs %s` there shows its output", s.Name)
 	switch {
 	case s.loops:
 		how = "restarts again and again"
 	case s.Health == "unhealthy":
-		how, fix = "is unhealthy", fmt.Sprintf("`docker inspect -f '{{json .State.Health}}' %s` there says why", s.Name)
+		how = "is unhealthy"
+		fix = fmt.Sprintf("`docker inspect -f '{{json .State.Health}}' %s` there says why", s.Name)
 	case s.Runs(), s.State == "restarting", s.isDone(), s.record.Stopping != "":
 	case member == "" && s.ended.IsBlocked(): // it may run on another host
 	case s.ended.StartError != "" && !strings.Contains(s.ended.StartError, "hostname: is a directory"): // else drover has blocked it
-		how, fix = "has failed to start: "+s.ended.StartError, cmp.Or(workload.TakenPortAdvice(s.ended.StartError, "that host"), "fix that")
+		how = "has failed to start: " + s.ended.StartError
+		fix = cmp.Or(workload.TakenPortAdvice(s.ended.StartError, "that host"), "fix that")
 	case s.record.End.Failed(): // the workload has that problem already
 	case s.State == "exited" && !s.ended.StoppedByUser:
 		how = fmt.Sprint("has ended with exit code ", s.ended.ExitCode)
 	case member != "":
-		code, how, fix = reason.ServiceStopped, "does not run", ""
+		code = reason.ServiceStopped
+		how = "does not run"
+		fix = ""
 	}
 	switch {
 	case how == "":
@@ -99,7 +105,8 @@ func (c *composeProjects) Check(ctx context.Context) []reason.Reason {
 		}
 	}
 	for name, members := range projects {
-		if c.confirmEnded(ctx, members); slices.ContainsFunc(members, isChanging) {
+		c.confirmEnded(ctx, members)
+		if slices.ContainsFunc(members, isChanging) {
 			continue
 		}
 		all, err := c.list(ctx, time.Second)
@@ -127,7 +134,8 @@ func (now *report) add(s service, before report) {
 		since[s.Name] = cmp.Or(was[s.Name], now.at)
 		return now.at.Sub(since[s.Name])
 	}
-	if now.loopedAt[s.Name] = before.loopedAt[s.Name]; s.State == "restarting" && s.ended.Restarts >= loopRestarts {
+	now.loopedAt[s.Name] = before.loopedAt[s.Name]
+	if s.State == "restarting" && s.ended.Restarts >= loopRestarts {
 		now.loopedAt[s.Name] = now.at
 	}
 	s.loops = now.at.Sub(now.loopedAt[s.Name]) < loopEndsAfter && (s.Runs() || s.State == "restarting")
@@ -149,7 +157,8 @@ func (now *report) addRetired(members []records.Record, before report) {
 			if _, seen := now.downSince[file]; seen || len(away) == 0 || !m.Alive() {
 				continue
 			}
-			if now.downSince[file] = cmp.Or(before.downSince[file], now.at); now.at.Sub(now.downSince[file]) >= reportUnhealthyAfter {
+			now.downSince[file] = cmp.Or(before.downSince[file], now.at)
+			if now.at.Sub(now.downSince[file]) >= reportUnhealthyAfter {
 				now.problems = append(now.problems, reason.New(reason.ServiceStopped, "%s is renamed while these are away: %s", file, strings.Join(away, ", ")).
 					WithCommand("bring them to that host; or, if they run nowhere, there: f=%s; rm -r \"$f%s\"; mv \"$f%s\" \"$f\"",
 						workload.ShellWord(file), manager.AwaySuffix, manager.Retired))
@@ -163,7 +172,8 @@ func servicesOf(ctx context.Context, all compose.Containers, members []records.R
 	byName := map[string]records.Record{}
 	for _, m := range members {
 		own, name := m.Place.Project()
-		if byName[name] = m; all.Named(name).ID == "" && m.HasEnded() {
+		byName[name] = m
+		if all.Named(name).ID == "" && m.HasEnded() {
 			found = append(found, service{Container: compose.Container{Service: own, Name: name}, record: m, isDropped: isDropped(ctx, all, own)})
 		}
 	}

@@ -69,13 +69,16 @@ func (c *composeProjects) Start(ctx context.Context, r records.Record) (waits bo
 // prepareLocked returns the id of the container that docker is to start now, if any.
 func (c *composeProjects) prepareLocked(ctx context.Context, r records.Record) (id string, waits bool, err error) {
 	own, name := r.Place.Project()
-	due, l := c.dueLocked(r), c.launches[own.Project]
-	waited, isLaunching := time.Since(due.since), l.runs()
+	due := c.dueLocked(r)
+	l := c.launches[own.Project]
+	waited := time.Since(due.since)
+	isLaunching := l.runs()
 	all, err := c.list(ctx, 0)
 	if err != nil {
 		return "", waited < servicesWithin, err
 	}
-	is, members := all.Named(name), c.host.here.Store.Members(own.Project)
+	is := all.Named(name)
+	members := c.host.here.Store.Members(own.Project)
 	if is.Runs() {
 		return "", false, nil
 	}
@@ -107,7 +110,8 @@ func (c *composeProjects) prepareLocked(ctx context.Context, r records.Record) (
 
 func (c *composeProjects) dueLocked(r records.Record) *dueStart {
 	if c.due == nil {
-		c.due, c.launches = map[string]*dueStart{}, map[string]*launch{}
+		c.due = map[string]*dueStart{}
+		c.launches = map[string]*launch{}
 	}
 	if d, is := c.due[r.Spec.Name]; !is || d.epoch != r.Epoch || !d.ended.Equal(r.End.At) {
 		c.due[r.Spec.Name] = &dueStart{r.Epoch, r.End.At, time.Now(), nil}

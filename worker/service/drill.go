@@ -64,7 +64,8 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
-	own.here.DrillLog, own.isTrial = h.here.FailedLog(name), req.Trial
+	own.here.DrillLog = h.here.FailedLog(name)
+	own.isTrial = req.Trial
 	var saved *manager.Saved
 	var was, isolated workload.Spec
 	set := barrier.RestoreMemberOf(ctx)
@@ -78,7 +79,8 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		report.Point = cmp.Or(m.Instant, m.Made)
 		report.Age = report.Began.Sub(report.Point)
-		if report.FilesOnly = m.Contents.FilesOnly != ""; report.FilesOnly { // a copy could not be kept apart from this host
+		report.FilesOnly = m.Contents.FilesOnly != ""
+		if report.FilesOnly { // a copy could not be kept apart from this host
 			return errs.New(errs.Refused, "its point is intact, but no copy was started, because the point has only files: %s", m.Contents.FilesOnly)
 		}
 		if shared := m.Spec.Shared(); len(shared) > 0 && !req.Trial {
@@ -90,22 +92,28 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		own.here.DrillLinks = volumes.LackingLinks(m.Links, m.Spec)
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		own.here.DrillAccounts = attached.SavedAccounts(m.Attached)
-		ownNetwork, held := m.Spec.HasOwnNetwork(), slices.Clone(req.Held)
-		if saved = m.Setup.Container; saved != nil && supervisor.ContainerAddress(*saved) != "" {
+		ownNetwork := m.Spec.HasOwnNetwork()
+		held := slices.Clone(req.Held)
+		saved = m.Setup.Container
+		if saved != nil && supervisor.ContainerAddress(*saved) != "" {
 			if published, err := netip.ParsePrefix(m.Spec.Address); err == nil {
 				held = append(held, published.Addr())
 			}
-			m.Spec.Address, m.Spec.Gateway, ownNetwork = supervisor.ContainerAddress(*saved), "", true
+			m.Spec.Address = supervisor.ContainerAddress(*saved)
+			m.Spec.Gateway = ""
+			ownNetwork = true
 		}
 		was = m.Spec
 		err := h.isolateSpec(m, id)
-		if isolated = m.Spec; err != nil || set == nil {
+		isolated = m.Spec
+		if err != nil || set == nil {
 			return err
 		}
 		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"), held)
 	})
 	outdated := set != nil && errors.Is(failed, barrier.ErrOtherInstant) // a newer point has just arrived
-	if set.End(failed); outdated || own.here.DrillPidTaken.Load() {
+	set.End(failed)
+	if outdated || own.here.DrillPidTaken.Load() {
 		return report, errs.New(errs.Conflict, "%w", failed) // the coordinator asks again
 	}
 	if req.Trial {
@@ -114,7 +122,8 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
 		copied := own.prober(st)
-		if copied.Address = own.here.Address(isolated); saved != nil {
+		copied.Address = own.here.Address(isolated)
+		if saved != nil {
 			copied.Inner = supervisor.ContainerInnerPorts(*saved)
 		}
 		if len(req.Probes) == 0 {
@@ -128,7 +137,8 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		return report, ctx.Err()
 	}
 	if failed != nil {
-		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+		report.Error = failed.Error()
+		report.Next = errs.NextOf(failed)
 		return report, nil
 	}
 	report.Answered = time.Since(report.Began)
@@ -147,7 +157,8 @@ func trialReport(ctx context.Context, report workerapi.DrillReport, outcome erro
 		errors.Is(outcome, barrier.ErrOtherInstant), workerapi.DamageIn(points.Reported(outcome)) != "": // verification deals with damage
 		return report, errs.New(errs.Conflict, "%w", outcome)
 	default:
-		report.Error, report.Next = cmp.Or(errs.About(outcome, errs.Unrestorable), outcome.Error()), errs.NextOf(outcome)
+		report.Error = cmp.Or(errs.About(outcome, errs.Unrestorable), outcome.Error())
+		report.Next = errs.NextOf(outcome)
 	}
 	return report, nil
 }
@@ -177,7 +188,10 @@ func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
 // openDrill makes the Host of a drill.
 func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
 	cfg := h.cfg
-	cfg.StateDir, cfg.RunDir, cfg.OnExit, cfg.parent = h.drillState(id), h.drillRun(id), nil, h.here
+	cfg.StateDir = h.drillState(id)
+	cfg.RunDir = h.drillRun(id)
+	cfg.OnExit = nil
+	cfg.parent = h.here
 	cfg.Log = h.here.Log.With("drill", id)
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return nil, err

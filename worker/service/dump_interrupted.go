@@ -54,7 +54,8 @@ func (svc *Service) retryUndoDump(was records.Record, then func(undone bool)) {
 		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !svc.host.here.Keeper(svc.Name).Dumped()
 		if !over {
 			undone, err := svc.undoDumpOnceLocked(svc.host.ctx)
-			if over = err == nil; over {
+			over = err == nil
+			if over {
 				then(undone)
 			}
 		}
@@ -86,7 +87,8 @@ func (svc *Service) prepareDumpLocked(ctx context.Context, what string) (records
 
 // undoDumpOnceLocked makes one attempt to clean up an unfinished checkpoint. The caller holds the lock.
 func (svc *Service) undoDumpOnceLocked(ctx context.Context) (undone bool, err error) {
-	r, k := svc.Record(), svc.host.here.Keeper(svc.Name)
+	r := svc.Record()
+	k := svc.host.here.Keeper(svc.Name)
 	err = k.Undo(ctx, r.Tree())
 	applied := errors.Is(err, engine.ErrDecided)
 	if applied { // the final state was applied, but not recorded
@@ -113,7 +115,8 @@ func (svc *Service) recordFinalState(
 		if err := svc.recordNetworkLock(&r); err != nil {
 			return err
 		}
-		r.State, r.KeepStopped = workload.Stopped, stopped
+		r.State = workload.Stopped
+		r.KeepStopped = stopped
 		return svc.host.here.Store.Put(r)
 	case migration.Dead:
 		r = svc.Record()

@@ -58,7 +58,8 @@ func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeReques
 	}
 	report.Probes = all
 	if failed != nil {
-		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+		report.Error = failed.Error()
+		report.Next = errs.NextOf(failed)
 	}
 	return report, nil
 }

@@ -25,7 +25,9 @@ import (
 func (svc *Service) follow() {
 	ended := svc.newTree()
 	r := svc.Record()
-	pid, birth, moves := r.Pid, r.Birth, r.Migration != ""
+	pid := r.Pid
+	birth := r.Birth
+	moves := r.Migration != ""
 	if !moves { // in a migration, the session watches the filler
 		svc.host.inBackground(func() { svc.watchFilling() })
 	}
@@ -86,11 +88,13 @@ func (svc *Service) replaceTreeLocked(
 	if err := begin(ctx, &r, &u); err != nil {
 		return err
 	}
-	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	r.Started = time.Now().UTC()
+	r.Began = time.Time{}
 	if err := svc.host.here.Store.Put(r); err != nil {
 		return err
 	}
-	if u.Keep(); r.Alive() { // else its service manager is yet to start it
+	u.Keep()
+	if r.Alive() { // else its service manager is yet to start it
 		svc.follow()
 	}
 	return nil
@@ -128,7 +132,8 @@ func (h *Host) takeAddress(ctx context.Context, s workload.Spec) error {
 // rearms a service that is marked records.Service.Returns, retrying until that succeeds, and waits for the next tree of
 // a workload that has ended.
 func (svc *Service) supervise() {
-	if svc.awaitNext(); !svc.Record().Service.Returns {
+	svc.awaitNext()
+	if !svc.Record().Service.Returns {
 		return
 	}
 	ctx := svc.host.ctx

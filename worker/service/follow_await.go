@@ -49,7 +49,9 @@ func (svc *Service) awaitSteady(ctx context.Context, was *records.Record, began 
 	if st.State != workload.Running {
 		return st
 	}
-	r, exit, watched := svc.Record(), svc.exitChannel(), time.Now()
+	r := svc.Record()
+	exit := svc.exitChannel()
+	watched := time.Now()
 	for !closedWithin(ctx, exit, pollEvery) && ctx.Err() == nil {
 		if took := time.Since(watched); took > steadyWithin || took > steadyAfter && !isWorking(r) {
 			break

@@ -21,7 +21,8 @@ func (svc *Service) cleanUpLocked(ctx context.Context, r records.Record) {
 // freeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root
 // are left running until the workload is removed.
 func (svc *Service) freeResources(ctx context.Context, r records.Record) error {
-	if r.LeaveCgroup(); r.AddressKept == svc.host.boot {
+	r.LeaveCgroup()
+	if r.AddressKept == svc.host.boot {
 		r.Spec.Address = ""
 	}
 	if r.Spec.Traits().Restarts && len(r.Pids()) > 0 {
@@ -42,7 +43,8 @@ func (svc *Service) destroy(ctx context.Context, r records.Record, fate resource
 // e's lock.
 func (svc *Service) forget(ctx context.Context, r records.Record, fate resources.Fate) error {
 	if r.HasEnded() {
-		if r.LeaveCgroup(); r.AddressKept != svc.host.boot && (!r.Uncleared || r.Boot != svc.host.boot) {
+		r.LeaveCgroup()
+		if r.AddressKept != svc.host.boot && (!r.Uncleared || r.Boot != svc.host.boot) {
 			r.Spec.Address = "" // released when the tree exited, and possibly reused
 		}
 	}

@@ -22,7 +22,8 @@ var shuttingDown = supervisor.ShuttingDown
 func (svc *Service) noteEnd(ctx context.Context, r *records.Record, s keeper.State, inRollback bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout) // a shutdown ends the worker and the tree at once
 	defer cancel()
-	if r.Exited = s.At; s.At.IsZero() {
+	r.Exited = s.At
+	if s.At.IsZero() {
 		r.Exited = time.Now().UTC()
 	}
 	event := restart.TreeEnded{

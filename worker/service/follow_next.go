@@ -69,12 +69,14 @@ func (w *waiter) pause() time.Duration {
 
 // poll takes the workload one step towards its next tree, and reports whether to poll again.
 func (w *waiter) poll(ctx context.Context) (again bool) {
-	fo, svc := w.svc.host, w.svc
+	fo := w.svc.host
+	svc := w.svc
 	err := svc.withLock(ctx, func() (err error) {
 		if again, err = true, svc.handleBootLocked(ctx); err != nil {
 			return err
 		}
-		r, tick := svc.Record(), restart.Tick{Now: time.Now()}
+		r := svc.Record()
+		tick := restart.Tick{Now: time.Now()}
 		do := r.Apply(fo.boot, tick)
 		if do == restart.AskLease {
 			tick.Leased = restart.Is(fo.cfg.Leased(svc.Name))
@@ -91,8 +93,10 @@ func (w *waiter) poll(ctx context.Context) (again bool) {
 		return nil
 	})
 	was := w.fails
-	if w.fails = ""; err != nil && ctx.Err() == nil {
-		if w.fails = "it cannot be followed through its restart: " + err.Error(); w.fails != was {
+	w.fails = ""
+	if err != nil && ctx.Err() == nil {
+		w.fails = "it cannot be followed through its restart: " + err.Error()
+		if w.fails != was {
 			fo.log.Error("cannot follow a workload's next tree; retrying", "workload", svc.Name, "error", err)
 		}
 	}
@@ -130,7 +134,8 @@ func (svc *Service) handleBootLocked(ctx context.Context) error {
 
 // pollManager follows the tree that a service's manager has started, or notes whether one is coming.
 func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
-	fo, svc := w.svc.host, w.svc
+	fo := w.svc.host
+	svc := w.svc
 	runs := fo.projects.Runs(ctx, r)
 	if w.awaitsAddresses(r) || !w.signOfStart(r) && !runs {
 		return nil
@@ -150,7 +155,8 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 				return err
 			}
 			r.AddressKept = fo.boot
-			if svc.keepLocked(r); r.StartDue {
+			svc.keepLocked(r)
+			if r.StartDue {
 				w.addressed = time.Now()
 				return nil // the manager's answer is out of date by now
 			}
@@ -158,7 +164,8 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 			if err := svc.attachNext(ctx, r); err == nil || errs.KindOf(err) != errs.NotFound {
 				return err
 			}
-			event.NoTree, event.Now = true, time.Now()
+			event.NoTree = true
+			event.Now = time.Now()
 		case restart.StartService:
 			w.addressed = time.Time{}
 			var failed *restart.StartFailed
@@ -185,7 +192,8 @@ func (w *waiter) awaitsAddresses(r records.Record) bool {
 		w.dueSince = time.Time{}
 		return false
 	}
-	boot, isAwaited := w.svc.host.boot, false
+	boot := w.svc.host.boot
+	isAwaited := false
 	for _, other := range w.svc.host.here.Store.Others(r.Spec.Name) {
 		if other.Spec.Address != "" && other.Spec.Kind == workload.Adopt && other.Listed() {
 			w.addressed = time.Now()
@@ -223,7 +231,8 @@ func (w *waiter) signOfStart(r records.Record) bool {
 	if w.now.Cgroup != "" {
 		group = filepath.Join(w.svc.host.here.Mount, w.now.Cgroup)
 	}
-	was, since := w.populated, time.Since(w.asked)
+	was := w.populated
+	since := time.Since(w.asked)
 	w.populated = cgroup.Group(group).Populated() // it stays so if the last tree has left processes behind
 	return r.StartDue || r.End.Restarts() || w.now.Settling || w.fails != "" || since > askEvery || w.populated && (!was || since > time.Second)
 }
@@ -238,15 +247,18 @@ func (svc *Service) attachNext(ctx context.Context, old records.Record) error {
 	defer u.Run(ctx, svc.host.log)
 	r := old.Next(svc.host.boot)
 	last := *old.End
-	if r.Last = &last; last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
-		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
+	r.Last = &last
+	if last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
+		last.Cause = workload.Restarted
+		last.By = "" // podman's restart is a stop and a start
 	}
 	r.Place.Foreign = old.Place.Foreign
 	if err := svc.host.driver(r.Spec).Lifecycle.Again(ctx, svc.host.here, &r, &u); err != nil {
 		return err
 	}
 	u.Keep()
-	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	r.Started = time.Now().UTC()
+	r.Began = time.Time{}
 	svc.keepLocked(r)
 	svc.follow()
 	svc.host.log.Info("a service has another tree", "workload", svc.Name, "pid", r.Pid)

@@ -15,13 +15,15 @@ import (
 // pinned and stopped, and r gets it as lost with the host: it starts when the cluster has confirmed its owner. now is what
 // the manager says of r's service, and the result is the same for the container that r has afterwards.
 func (svc *Service) pinReplacement(ctx context.Context, r *records.Record, now supervisor.Now) (supervisor.Now, error) {
-	was, next := r.Service, *r
+	was := r.Service
+	next := *r
 	if !was.Pinned || was.Disarmed || r.Stopping != "" {
 		return now, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	if svc.host.driver(r.Spec).Guard.Renew(ctx, svc.host.here, &next); next.Service.Name == was.Name {
+	svc.host.driver(r.Spec).Guard.Renew(ctx, svc.host.here, &next)
+	if next.Service.Name == was.Name {
 		return now, nil
 	}
 	now, err := next.Service.Now(ctx)
@@ -34,7 +36,8 @@ func (svc *Service) pinReplacement(ctx context.Context, r *records.Record, now s
 		}
 	}
 	svc.blockStarts(next)
-	next.State, next.End = workload.Lost, &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
+	next.State = workload.Lost
+	next.End = &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
 	*r, now.Boots = next, now.Boots || now.Up
 	return now, nil
 }

@@ -166,7 +166,9 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		h.here.NewAddress = p.Address
 	}
 	if p := cfg.parent; p != nil {
-		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
+		h.here.Hidden = slices.Concat(p.Hidden, h.here.Hidden)
+		h.here.Peers = p.Peers
+		h.here.Drill = true
 	}
 	if cfg.ownsMachine() {
 		h.attached = attached.New(h.here, h.boot)
@@ -178,7 +180,8 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	}
 	if cfg.ownsMachine() {
 		h.local = local.New(cfg.Host, h.here, h.Unmanaged)
-		h.attached.OnStartFiles, h.attached.HasHadOthers = h.local.NoteStart, h.local.HasHadOthers
+		h.attached.OnStartFiles = h.local.NoteStart
+		h.attached.HasHadOthers = h.local.HasHadOthers
 		h.attached.Accounts().HostName = cfg.Host
 		if cfg.Wants != nil {
 			h.here.Wants = func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {

@@ -29,7 +29,9 @@ func (svc *Service) disarmWithLocked(ctx context.Context, r *records.Record, end
 		return nil
 	}
 	was := r.Service
-	r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, false, ends
+	r.Service.Disarmed = true
+	r.Service.Returns = false
+	r.Service.Ends = ends
 	if err := svc.host.here.Store.Put(*r); err != nil {
 		return err
 	}
@@ -82,8 +84,10 @@ func (svc *Service) disarmIdleLocked(ctx context.Context, r *records.Record) err
 // tree that the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the
 // workload's lock.
 func (svc *Service) retireLocked(ctx context.Context, r *records.Record, why string) error {
-	d, was := svc.host.driver(r.Spec), r.Service
-	if d.Guard.Renew(ctx, svc.host.here, r); was.Pinned && was.Name != r.Service.Name {
+	d := svc.host.driver(r.Spec)
+	was := r.Service
+	d.Guard.Renew(ctx, svc.host.here, r)
+	if was.Pinned && was.Name != r.Service.Name {
 		if err := errors.Join(r.Service.Pin(ctx), was.Unpin(ctx)); err != nil {
 			return err
 		}

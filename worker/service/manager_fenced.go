@@ -27,7 +27,9 @@ func (svc *Service) disarmFencedLocked(ctx context.Context) error {
 		return err
 	}
 	if !r.Service.Disarmed || !r.Service.Returns { // it counts as armed until all has succeeded
-		r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, true, false
+		r.Service.Disarmed = true
+		r.Service.Returns = true
+		r.Service.Ends = false
 		svc.keepLocked(r)
 	}
 	svc.blockStarts(r)

@@ -94,7 +94,8 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		}
 		w := cmp.Or(g.of[r.Spec.Name], &guarded{})
 		g.of[r.Spec.Name] = w
-		if g.checkOne(ctx, w, r); w.problem != nil && time.Since(w.since) >= reportUnguardedAfter {
+		g.checkOne(ctx, w, r)
+		if w.problem != nil && time.Since(w.since) >= reportUnguardedAfter {
 			problems = append(problems, host.Unrepaired("what keeps service "+r.Spec.Name+" from starting", w.problem))
 		}
 	}
@@ -156,7 +157,8 @@ func (g *guard) tryLocking(ctx context.Context, name string, f func(*Service, re
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.host.boot), g.host.driver(r.Spec).Guard.Guarded(r)
+	want := restraintOf(r, g.host.boot)
+	c := g.host.driver(r.Spec).Guard.Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.blocked && manager.LacksBlock(*c)) && !(want.Pinned && manager.LacksPin(*c))) {
 		w.problem = nil
 		return
@@ -172,7 +174,9 @@ func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 
 // repairLocked puts the restraint of r's service back.
 func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) (err error) {
-	want, changed, runs := restraintOf(r, g.host.boot), false, false
+	want := restraintOf(r, g.host.boot)
+	changed := false
+	runs := false
 	if _, has := successor(r, g.host.here.Store.All()); has {
 		return nil
 	}
@@ -196,10 +200,12 @@ func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) 
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
 func repairContainer(ctx context.Context, c manager.Container, want restraint) (changed, runs bool, err error) {
 	if want.blocked && manager.LacksBlock(c) {
-		changed, err = true, supervisor.ManagerOf(want.Manager).Runner.BlockStarts(c)
+		changed = true
+		err = supervisor.ManagerOf(want.Manager).Runner.BlockStarts(c)
 	}
 	if err == nil && want.Pinned && manager.LacksPin(c) {
-		changed, err = true, manager.WritePin(c)
+		changed = true
+		err = manager.WritePin(c)
 	}
 	if err != nil {
 		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, manager.PlainErrno(err)).

@@ -34,7 +34,9 @@ func (h *Host) rearmLeftBehind(ctx context.Context, req workerapi.RearmRequest) 
 			return out, errs.New(errs.Conflict, "%s belongs to service %s on this host", s.Name, r.Spec.Name).
 				WithNext("drover show %s", r.Spec.Name)
 		default:
-			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, h.service(r.Spec.Name))
+			out.Workload = r.Spec.Name
+			s.Data = r.Service.Data
+			left = append(left, h.service(r.Spec.Name))
 			guarded = guarded || r.Service.Disarmed && !r.Service.Returns
 		}
 	}
@@ -97,7 +99,8 @@ const maxNames = 100_000
 func lastChange(ctx context.Context, dir string) (newest time.Time) {
 	names := 0
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // what cannot be read does not count
-		if names++; names > maxNames || ctx.Err() != nil {
+		names++
+		if names > maxNames || ctx.Err() != nil {
 			return fs.SkipAll
 		}
 		if err == nil && d.Type().IsRegular() {

@@ -47,7 +47,8 @@ func (svc *Service) rearmLocked(ctx context.Context) error {
 			return svc.host.here.Store.Put(r)
 		}
 	}
-	if s.Pinned = s.Pinned && r.Listed(); s.Pinned { // one that has just come has no pin yet
+	s.Pinned = s.Pinned && r.Listed()
+	if s.Pinned { // one that has just come has no pin yet
 		if err := s.Pin(ctx); err != nil {
 			return err
 		}
@@ -75,7 +76,8 @@ func (svc *Service) rearmLocked(ctx context.Context) error {
 	r.Apply(svc.host.boot, restart.Rearmed{
 		Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted, Unrecorded: svc.unrecordedExit(ctx, r),
 	})
-	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
+	r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots})
+	if r.State == records.Gone {
 		r.Service = records.Service{}
 	}
 	return svc.host.here.Store.Put(r)

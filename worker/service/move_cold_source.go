@@ -96,7 +96,8 @@ func (src *Source) withStaying(dirs []string) ([]string, error) {
 // change applies f to the record of the acquired tree, saves that and returns it.
 func (src *Source) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
 	err = src.svc.withLock(ctx, func() error {
-		if r = src.svc.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
+		r = src.svc.Record()
+		if r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
 			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.svc.Name)
 		}
 		if err := f(&r); err != nil {

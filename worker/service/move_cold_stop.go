@@ -30,7 +30,8 @@ func (src *Source) shutDown(ctx context.Context, r records.Record) (unclean stri
 	if r.Service.Name != "" {
 		unclean, err = src.finishStop(ctx, r)
 	} else if exit := src.exit(ctx, r); !exit.Ordinary(unix.SIGTERM) {
-		unclean, err = exit.String(), ctx.Err()
+		unclean = exit.String()
+		err = ctx.Err()
 	}
 	if c := src.svc.Record().Cold; c != nil && c.Deaf {
 		unclean = ""

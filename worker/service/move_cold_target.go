@@ -36,7 +36,8 @@ func expectCold(r *records.Record, inv workerapi.Inventory) error {
 	if r.Spec.HasOwnNetwork() {
 		r.Cold.Blocked = inv.OwnListeners
 	}
-	r.Service.Cold, r.Service.Enables = r.Service.Arrives, r.Service.Boots
+	r.Service.Cold = r.Service.Arrives
+	r.Service.Enables = r.Service.Boots
 	return nil
 }
 
@@ -83,7 +84,8 @@ func (s *Reservation) Start(ctx context.Context, fenced bool) error {
 		started := r
 		err = s.svc.host.driver(r.Spec).Target.Launch(ctx, s.svc.host.here, &started)
 		r.Place = started.Place
-		if s.svc.keepLocked(r); err != nil {
+		s.svc.keepLocked(r)
+		if err != nil {
 			return noStart(err)
 		}
 		return nil
@@ -110,7 +112,8 @@ func (s *Reservation) probe(ctx context.Context, limit time.Duration) error {
 	if r.HasEnded() { // it passed an earlier probe, which a dying worker did not write to the journal
 		return noStart(fmt.Errorf("it %s", r.End))
 	}
-	pause, ports := coldPoll, probe.NewPorts(r.Cold.Probed)
+	pause := coldPoll
+	ports := probe.NewPorts(r.Cold.Probed)
 	for pid := 0; ; pause = min(pause+pause/10, slowPoll) {
 		up := pid != 0 && !resources.GonePid(pid)
 		if !up {
@@ -120,7 +123,8 @@ func (s *Reservation) probe(ctx context.Context, limit time.Duration) error {
 		}
 		lacks := "its manager has not completed its start"
 		if up {
-			if lacks = ports.Lacks(s.svc.host.cfg.Listening(pid), time.Now()); lacks == "" {
+			lacks = ports.Lacks(s.svc.host.cfg.Listening(pid), time.Now())
+			if lacks == "" {
 				lacks = s.svc.host.projects.Lacks(ctx, r)
 			}
 			if lacks == "" {
@@ -187,7 +191,8 @@ func (s *Reservation) acceptStartedLocked(ctx context.Context, r records.Record,
 	if r.State != records.Reserved {
 		return nil
 	}
-	r.Epoch, r.Started = epoch, time.Now().UTC()
+	r.Epoch = epoch
+	r.Started = time.Now().UTC()
 	r.Last = &workload.End{Cause: workload.Restarted, At: r.Cold.Starts}
 	if err := s.attach(ctx, &r); err != nil {
 		return noStart(err)

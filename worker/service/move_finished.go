@@ -7,7 +7,8 @@ import "drover/internal/model/migration"
 // It withholds how the root has ended if another container of its pod has finished. The kubelet then ends the sidecars,
 // and a RECLAIM on their account would make that container do its last work twice.
 func (s *Reservation) Alive() (alive bool, code *int, signal int) {
-	if alive, code, signal = s.rootState(); (signal != 0 || code != nil && *code != 0) && s.otherHasFinished() {
+	alive, code, signal = s.rootState()
+	if (signal != 0 || code != nil && *code != 0) && s.otherHasFinished() {
 		return false, nil, 0
 	}
 	return alive, code, signal

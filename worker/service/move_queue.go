@@ -43,7 +43,8 @@ func (k *keptPackets) copyDiverted(d *routed.Diversion, addr netip.Addr, log *sl
 	if k.copies, err = queue.Copy(addr, d.Link()); err != nil {
 		log.Warn("a rollback would lose the packets of the blackout", "error", err)
 	}
-	k.addr, k.log = addr, log
+	k.addr = addr
+	k.log = log
 }
 
 // abort notes that the target's copy of the tree will never run.
@@ -106,12 +107,14 @@ func (k *keptPackets) close() {
 	if k.copies != nil {
 		k.copies.Close()
 	}
-	k.queue, k.copies = nil, nil
+	k.queue = nil
+	k.copies = nil
 }
 
 // ExpectDatagrams prepares the restored tree, which is held, for the datagrams that wait on its source.
 func (s *Reservation) ExpectDatagrams(waiting queue.Datagrams) {
-	if s.datagrams = waiting; waiting.Count > fewDatagrams {
+	s.datagrams = waiting
+	if waiting.Count > fewDatagrams {
 		s.svc.host.here.GrowUDPBuffers(s.svc.Name, cgroup.Group(s.svc.Record().Place.Cgroup)) // a container's runtime chooses it late
 	}
 }

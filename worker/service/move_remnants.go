@@ -132,7 +132,8 @@ func (s *Reservation) hasCrashed() bool {
 
 // acceptDeadLocked records a copy that was killed before Accept as this host's workload, and returns the new record.
 func (s *Reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
-	r.Epoch, r.Started = r.Epoch+1, time.Now().UTC()
+	r.Epoch = r.Epoch + 1
+	r.Started = time.Now().UTC()
 	s.svc.noteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
 	r.Uncleared = true
 	s.svc.keepLocked(r)

@@ -182,7 +182,8 @@ func (svc *Service) reserve(
 func (svc *Service) reservationOf(ctx context.Context, r records.Record) (*Reservation, error) {
 	d := svc.host.driver(r.Spec)
 	s := &Reservation{svc: svc, id: r.Migration, record: r, keeper: svc.host.here.Keeper(svc.Name), arrival: d.Target.Arrive(svc.host.here, r)}
-	if s.Receiver = (&files.Receiver{Workload: svc.Name, List: d.Inspector.Files(svc.host.here, r)}); r.Spec.Traits().OwnTmpfs {
+	s.Receiver = &files.Receiver{Workload: svc.Name, List: d.Inspector.Files(svc.host.here, r)}
+	if r.Spec.Traits().OwnTmpfs {
 		s.Staging = svc.host.here.Staging(svc.Name)
 	}
 	if _, err := svc.host.here.Spawn(ctx, r.Spec, r.Place); err != nil {
@@ -250,7 +251,8 @@ func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	if r.Cold != nil {
 		return s.acceptStartedLocked(ctx, r, epoch)
 	}
-	first, crashed := r.State == records.Reserved, false
+	first := r.State == records.Reserved
+	crashed := false
 	if first {
 		st, err := s.keeper.State(ctx)
 		if err != nil {
@@ -259,7 +261,9 @@ func (s *Reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		if st.Pid != pid {
 			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.svc.Name, st.Pid, pid)
 		}
-		r.Epoch, r.Started, r.Barred = epoch, time.Now().UTC(), nil
+		r.Epoch = epoch
+		r.Started = time.Now().UTC()
+		r.Barred = nil
 		r.Runs(pid, st.Birth, stopped)
 		crashed = st.Exited && (st.Signal != 0 || st.Known && st.Code != 0)
 		s.followDatagrams()
@@ -328,7 +332,8 @@ func (s *Reservation) Discard(ctx context.Context) error {
 		return nil
 	}
 	// From here on, the tree's death is not reported as a workload's exit.
-	r.State, r.Undoing = records.Reserved, true
+	r.State = records.Reserved
+	r.Undoing = true
 	if r.Cold != nil {
 		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
 	}
@@ -376,7 +381,8 @@ func (s *Reservation) Keep(ctx context.Context) error {
 		return nil
 	}
 	r.Apply(s.svc.host.boot, restart.MovedIn{Crashed: r.Cold == nil && canRestart(r) && s.hasCrashed()})
-	r.Cold, r.Service.Cold = nil, false
+	r.Cold = nil
+	r.Service.Cold = false
 	if err := s.svc.host.here.Store.Put(r); err != nil {
 		return err
 	}

@@ -87,8 +87,13 @@ func (h *Host) acquireFor(
 	if err := h.driver(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return nil, err
 	}
-	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
-	r.Cold, r.Service.Cold = cold, cold != nil
+	r.Before = r.State
+	r.State = workload.Migrating
+	r.Migration = id
+	r.Role = migration.Source
+	r.Epoch = epoch
+	r.Cold = cold
+	r.Service.Cold = cold != nil
 	src, err := svc.sourceOf(ctx, r)
 	if err != nil {
 		return nil, err
@@ -200,7 +205,8 @@ func (src *Source) Return(ctx context.Context, epoch migration.Epoch) error {
 			return err
 		}
 		abandoned := r.IsAbandoned()
-		r.Epoch, r.State = epoch, r.Before
+		r.Epoch = epoch
+		r.State = r.Before
 		if !abandoned {
 			r.Service.MarkReturn()
 		}
@@ -325,8 +331,12 @@ func (src *Source) settle(ctx context.Context, f func(*records.Record) error, wh
 	if err := f(&r); err != nil {
 		return errs.New(errs.KindOf(err), "%s service %s: %w", what, src.svc.Name, err)
 	}
-	r.Migration, r.Role, r.Before = "", "", ""
-	r.Added, r.Cold, r.Service.Cold = 0, nil, false
+	r.Migration = ""
+	r.Role = ""
+	r.Before = ""
+	r.Added = 0
+	r.Cold = nil
+	r.Service.Cold = false
 	src.closeExtras()
 	return src.svc.host.here.Store.Put(r)
 }

@@ -64,7 +64,8 @@ func (src *Source) Subject() capture.Subject {
 // Dirs returns the directories to send, adjusted to what the target wants. It also flushes shared volumes, so that every
 // host sees what was written to them.
 func (src *Source) Dirs() (files.List, error) {
-	extra, list := src.extras(), src.files().In(src.commonVolumes())
+	extra := src.extras()
+	list := src.files().In(src.commonVolumes())
 	if extra.programs != nil && !src.record.Spec.Traits().OwnOutput { // only for the programs in it
 		list = append(list, files.OutputDir(src.svc.host.here.Store.Output(src.svc.Name)))
 	}

@@ -68,7 +68,8 @@ func (svc *Service) beginEndLocked(ctx context.Context, o *ending, prepare func(
 	if err := prepare(&r); err != nil {
 		return err
 	}
-	o.Tree, o.Began = r, time.Now()
+	o.Tree = r
+	o.Began = time.Now()
 	if r.HasEnded() {
 		return svc.stopEnded(ctx, r)
 	}
@@ -76,7 +77,9 @@ func (svc *Service) beginEndLocked(ctx context.Context, o *ending, prepare func(
 		return nil
 	}
 	if isPaused(r) { // it cannot act on a signal
-		o.signal, o.kills, o.Limit = unix.SIGKILL, true, time.Nanosecond
+		o.signal = unix.SIGKILL
+		o.kills = true
+		o.Limit = time.Nanosecond
 	}
 	r.Stopping = records.ByOrder
 	o.svc.keepLocked(r)
@@ -120,7 +123,8 @@ func (svc *Service) askManagerLocked(ctx context.Context, o *ending) (runsAsUnit
 	if err != nil && errs.KindOf(err) == errs.NotFound {
 		return false, nil
 	}
-	if o.Settings = settings; err != nil || !r.Service.IsPlainUnit() {
+	o.Settings = settings
+	if err != nil || !r.Service.IsPlainUnit() {
 		return false, err
 	}
 	if !o.svc.filling.Load() { // systemd may be yet to take over a tree that has just arrived
@@ -206,7 +210,9 @@ func (svc *Service) takeBackEnd(ctx context.Context, o *ending, told bool) {
 
 // killTree ends what is left of a tree. What systemd runs afterwards, such as ExecStopPost=, gets the usual time.
 func (svc *Service) killTree(ctx context.Context, o *ending) error {
-	o.kills, o.Began, o.Limit = false, time.Now(), 0
+	o.kills = false
+	o.Began = time.Now()
+	o.Limit = 0
 	return o.svc.withLock(ctx, func() (err error) {
 		r := o.svc.Record()
 		if r.Pid != o.Tree.Pid || r.Birth != o.Tree.Birth {

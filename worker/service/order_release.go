@@ -45,7 +45,8 @@ func (h *Host) release(ctx context.Context, name string, epoch migration.Epoch) 
 		if err := svc.rearmLocked(ctx); err != nil {
 			return err
 		}
-		if r = svc.Record(); r.Alive() && r.Service.Disarmed && h.driver(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
+		r = svc.Record()
+		if r.Alive() && r.Service.Disarmed && h.driver(r.Spec).Guard.Guarded(r) != nil { // nothing would lift its block
 			return errs.New(errs.Conflict, "the container of service %s has just ended", name).WithNext("repeat the command")
 		}
 		if err := errors.Join(r.Service.SetDataCheck(ctx, name, nil), resources.LinksOn(h.here).Keep(r.Spec)); err != nil {

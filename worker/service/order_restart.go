@@ -37,7 +37,8 @@ func (svc *Service) startAgainLocked(ctx context.Context, epoch migration.Epoch)
 	if err := resources.OutdatedOn(svc.host.here).Reinstate(&r); err != nil {
 		return err
 	}
-	if r.Epoch = epoch; r.Alive() {
+	r.Epoch = epoch
+	if r.Alive() {
 		return svc.host.here.Store.Put(r)
 	}
 	if r.Uncleared && r.Boot == svc.host.boot {
@@ -45,7 +46,9 @@ func (svc *Service) startAgainLocked(ctx context.Context, epoch migration.Epoch)
 			return err
 		}
 	}
-	r.Migration, r.Role, r.Uncleared = "", "", false
+	r.Migration = ""
+	r.Role = ""
+	r.Uncleared = false
 	if r.Apply(svc.host.boot, restart.StartOrdered{}) == restart.StartCommand {
 		svc.startCommandLocked(ctx, r)
 		return nil
@@ -125,7 +128,8 @@ func runsWithoutManager(r records.Record) error {
 // endForRestart ends a tree, and leaves it to the follower to start it again, with the spec next unless that is nil.
 func (svc *Service) endForRestart(ctx context.Context, next *workload.Spec, grace time.Duration) error {
 	return svc.endTree(ctx, 0, grace, func(r *records.Record) error {
-		r.Again, r.NextSpec = true, next
+		r.Again = true
+		r.NextSpec = next
 		if err := mayRestart(*r); err != nil {
 			return err
 		}

@@ -51,7 +51,8 @@ func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
 		err := h.driver(spec).Lifecycle.Attach(ctx, h.here, r, u)
 		if s := old.Service; s.Name != "" && s.Service == r.Service.Service { // somebody has started it in spite of drover
-			r.Service.Disarmed, r.Service.Pinned = s.Disarmed, s.Pinned && old.Listed()
+			r.Service.Disarmed = s.Disarmed
+			r.Service.Pinned = s.Pinned && old.Listed()
 			r.Service.Returns = s.Disarmed || s.Pinned
 		}
 		return err

@@ -40,7 +40,8 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 // forGood is the argument prepare of end for a final stop: it cancels a restart that was ordered.
 func forGood(r *records.Record) error {
 	if r.Alive() {
-		r.Again, r.NextSpec = false, nil
+		r.Again = false
+		r.NextSpec = nil
 	}
 	return nil
 }
@@ -144,8 +145,14 @@ func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch)
 	if err := group.Thaw(ctx); err != nil {
 		return svc.Status(), err
 	}
-	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
-	r.Kept, r.Expected = nil, records.Expected{}
+	r.State = workload.Running
+	r.Epoch = epoch
+	r.KeepStopped = nil
+	r.Migration = ""
+	r.Role = ""
+	r.Place.Lock = ""
+	r.Kept = nil
+	r.Expected = records.Expected{}
 	r.StopPending = false // the operator has found that it still serves after it was told to stop
 	r.Service.MarkReturn()
 	if err := h.here.Store.Put(r); err != nil {

@@ -32,7 +32,8 @@ func (h *Host) update(ctx context.Context, spec workload.Spec, epoch migration.E
 			return err
 		}
 		next, restarts, err = was.Spec.Updated(spec)
-		if restarts = restarts && was.Alive(); err != nil || restarts {
+		restarts = restarts && was.Alive()
+		if err != nil || restarts {
 			return err
 		}
 		return svc.updateInPlaceLocked(ctx, was, next)
@@ -58,7 +59,8 @@ func (svc *Service) restartAs(ctx context.Context, was records.Record, next work
 	var failed *workload.End
 	err := svc.withLock(ctx, func() error {
 		r := svc.Record()
-		if failed = cmp.Or(r.End, r.Last); !failed.Failed() || failed.At.Before(began) {
+		failed = cmp.Or(r.End, r.Last)
+		if !failed.Failed() || failed.At.Before(began) {
 			failed = nil
 			return nil
 		}
@@ -67,7 +69,10 @@ func (svc *Service) restartAs(ctx context.Context, was records.Record, next work
 		}
 		end := *r.End
 		end.Restarting = true
-		r.Again, r.NextSpec, r.End, r.Delay = true, &was.Spec, &end, 0
+		r.Again = true
+		r.NextSpec = &was.Spec
+		r.End = &end
+		r.Delay = 0
 		return svc.host.here.Store.Put(r)
 	})
 	if err != nil || failed == nil {

@@ -17,7 +17,8 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 	if err != nil {
 		return err
 	}
-	exit, r := svc.exitChannel(), svc.Record()
+	exit := svc.exitChannel()
+	r := svc.Record()
 	if !r.Alive() {
 		exit = nil
 	}

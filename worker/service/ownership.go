@@ -40,7 +40,8 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 		if err := svc.retireLocked(ctx, &r, records.Relinquished); err != nil {
 			return err
 		}
-		if r = svc.Record(); !r.Outlived {
+		r = svc.Record()
+		if !r.Outlived {
 			r.Outlived = true
 			svc.keepLocked(r)
 		}
@@ -63,7 +64,9 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 	if err := h.here.Address(r.Spec).Withdraw(ctx); err != nil { // the next heartbeat's reply repeats the order
 		return errors.Join(err, svc.disarmLocked(ctx, &r, false))
 	}
-	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
+	r.State = workload.Fenced
+	r.Migration = ""
+	r.Role = "" // the migration to this host is over
 	r.Outlived = true
 	svc.keepLocked(r)
 	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,

@@ -125,10 +125,12 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *barrier.Party) (t
 		return err
 	})
 	t.noteFailure(err)
-	if own.end(); err == nil {
+	own.end()
+	if err == nil {
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
-		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
+		taken.Contents = m.Contents
+		taken.Started = cmp.Or(t.Record.Began, t.Record.Started)
 		taken.Contents.Memory = workload.Rebuilt(t.svc.Status().Memory())
 	}
 	if err == nil {

@@ -19,14 +19,16 @@ type turn struct {
 // ready is the argument of snapshot.Points.Begin. It waits for the turn only when all trees have been copied, so that no
 // health check is delayed by another tree's rounds. It does so before any is frozen, so that none pauses for it.
 func (u *turn) ready(ctx context.Context) (again bool) {
-	if again = u.with.Ready(ctx); again || u.asked {
+	again = u.with.Ready(ctx)
+	if again || u.asked {
 		return again
 	}
 	u.asked = true
 	return u.with.Prepare(ctx, func() {
 		t := u.taker
 		var unlock func()
-		if unlock, u.err = t.svc.lockTree(ctx, allReaders); u.err == nil {
+		unlock, u.err = t.svc.lockTree(ctx, allReaders)
+		if u.err == nil {
 			u.undo = []func(){t.Driver.Inspector.HoldChecks(ctx, t.svc.host.log, t.Record.Spec, t.Record.Place.Cgroup), unlock}
 		}
 	})

@@ -86,7 +86,9 @@ func (h *Host) restoreAs(
 		svc.planRestoredPids(&r, images.Pids())
 	}
 	if old.Listed() && old.TreeEpoch() >= m.Epoch { // this host has had the workload since, and has later start files and rules
-		m.Attached, m.Local, m.Firewall = nil, nil, nil
+		m.Attached = nil
+		m.Local = nil
+		m.Firewall = nil
 	}
 	attachedNotes, done := h.attached.Restore(ctx, r, m.Attached)
 	defer done()
@@ -119,9 +121,11 @@ func (h *Host) restoreAs(
 		return workload.Status{}, err
 	}
 	disarmed := r.Service
-	r.Service.Arrives, r.Service.New = false, false // the driver sets these for a migration, and this is none
-	if old.Listed() {                               // if the restore fails, the ended workload must not start again on its old files
-		if disarmed.New = false; r.Service.Name != "" {
+	r.Service.Arrives = false
+	r.Service.New = false // the driver sets these for a migration, and this is none
+	if old.Listed() {     // if the restore fails, the ended workload must not start again on its old files
+		disarmed.New = false
+		if r.Service.Name != "" {
 			old.Service = r.Service
 		}
 		if err := svc.retireLocked(ctx, &old, records.Relinquished); err != nil {
@@ -145,7 +149,8 @@ func (h *Host) restoreAs(
 		}
 		h.servers.Arrive(name, m.Servers, barrier.RestoreMemberOf(ctx).Names())
 		x := snapshot.Restoration{Host: h.here, Driver: h.driver(r.Spec), From: images, Manifest: m, Lazy: m.Point && h.cfg.restoresLazily(ctx)}
-		if x.Set = barrier.RestoreMemberOf(ctx); m.FilesOnly {
+		x.Set = barrier.RestoreMemberOf(ctx)
+		if m.FilesOnly {
 			err = svc.startAfresh(ctx, x, r, u)
 		} else {
 			err = x.Run(ctx, r, u, final)

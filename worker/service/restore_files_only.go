@@ -19,7 +19,8 @@ func (h *Host) StartOnFiles(ctx context.Context, name string, req workerapi.File
 	began := time.Now()
 	var notes []string
 	st, err := h.restoreAs(ctx, name, req.Dir, migration.Running, req.Epoch, req.Key, func(m *snapshot.Manifest) error {
-		m.FilesOnly, m.KeepStopped = true, nil
+		m.FilesOnly = true
+		m.KeepStopped = nil
 		if why := m.Contents.FilesOnly; why != "" {
 			notes = []string{"it was started afresh, because its point has only files: " + why}
 		}
@@ -59,7 +60,10 @@ func (svc *Service) startAfresh(ctx context.Context, x snapshot.Restoration, r *
 	if r.Spec.Traits().Sandboxed {
 		return x.Driver.Lifecycle.Again(ctx, svc.host.here, r, u)
 	}
-	r.State, r.Exited, r.StartDue, r.Place.Cgroup = workload.Exited, time.Now().UTC(), true, ""
+	r.State = workload.Exited
+	r.Exited = time.Now().UTC()
+	r.StartDue = true
+	r.Place.Cgroup = ""
 	r.End = &workload.End{Cause: workload.HostDown, At: r.Exited, Restarting: true}
 	return nil
 }

@@ -15,7 +15,8 @@ func planPids(log *slog.Logger, r *records.Record, wanted []int) {
 		return
 	}
 	here, err := pids.Read()
-	taken, fit := len(here.Taken(wanted)) > 0, here.FitInNamespace(wanted)
+	taken := len(here.Taken(wanted)) > 0
+	fit := here.FitInNamespace(wanted)
 	if err == nil && (!taken || !fit) {
 		err = here.Avoid(wanted)
 		taken = taken || pids.AnyInUse(wanted) // the counter may have reached them since it was read

@@ -30,7 +30,8 @@ func (svc *Service) afterSoftRebootLocked(ctx context.Context) {
 		err = errors.Join(err, svc.host.here.Barriers.Lift(barrierOf(svc.host.here, r)))
 	}
 	kept := r.AddressKept == svc.host.boot
-	if r.AddressKept = ""; r.Boot == svc.host.boot && (r.Alive() || r.Uncleared) {
+	r.AddressKept = ""
+	if r.Boot == svc.host.boot && (r.Alive() || r.Uncleared) {
 		err = errors.Join(err, svc.freeResources(ctx, r))
 	} else if kept {
 		err = errors.Join(err, svc.host.here.Disconnect(ctx, r.Spec))
@@ -59,7 +60,9 @@ func ofEarlierBoot(r records.Record, boot string) records.Record {
 	if r.Boot == boot {
 		r.Boot = boot + ", before a soft reboot"
 	}
-	if r.Settled, r.AddressKept = "", ""; r.Restoring != nil {
+	r.Settled = ""
+	r.AddressKept = ""
+	if r.Restoring != nil {
 		r.Restoring = &records.Restoring{Before: ofEarlierBoot(r.Restoring.Before, boot), Files: r.Restoring.Files}
 	}
 	return r

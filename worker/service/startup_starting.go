@@ -48,8 +48,12 @@ func (svc *Service) letRun(ctx context.Context, r records.Record) error {
 
 // keepStarted records a running tree whose worker died before recording it.
 func (svc *Service) keepStarted(r records.Record, s keeper.State) (err error) {
-	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
-	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	r.State = workload.Running
+	r.Pid = s.Pid
+	r.Birth = s.Birth
+	r.Restoring = nil
+	r.Started = time.Now().UTC()
+	r.Began = time.Time{}
 	r.Service.MarkReturn()
 	if r.Place.Cgroup == "" { // the record was written before its place was known
 		if r.Place, err = svc.host.here.Plan(r.Spec, false, r.Place); err != nil {

@@ -75,7 +75,10 @@ func (svc *Service) Status() workload.Status {
 	}
 	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, troubleSince
 	if !r.Alive() {
-		if s.Migration, s.Restartable, s.AsksToStart = "", svc.mayStart(r), r.Asks; r.End != nil {
+		s.Migration = ""
+		s.Restartable = svc.mayStart(r)
+		s.AsksToStart = r.Asks
+		if r.End != nil {
 			end := *r.End
 			end.Armed, s.End = s.Restartable, &end
 		}
@@ -89,21 +92,24 @@ func (svc *Service) Status() workload.Status {
 	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && svc.host.here.Router != nil {
 		s.Trouble = svc.host.here.Router.Trouble(svc.Name)
 	}
-	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
+	s.Pid = r.Pid
+	s.Cgroup = r.Place.Cgroup
 	if r.Spec.Traits().MayBeService {
 		s.Unit = r.Service.Name
 	}
 	if r.State == workload.Stopped {
 		s.KeepStopped = r.KeepStopped
 	}
-	s.OutputHeld, s.Filling = r.OutputHeld, svc.filling.Load()
+	s.OutputHeld = r.OutputHeld
+	s.Filling = svc.filling.Load()
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
 	var pids []int
 	var groups []cgroup.Group
 	for _, t := range svc.host.driver(r.Spec).Inspector.Trees(r) {
 		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
-		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
+		pids = append(pids, some...)
+		groups = append(groups, cgroup.Group(t.Cgroup))
 	}
 	s.CPU = svc.cpu.Percent(groups, r.Started, time.Now())
 	for _, pid := range pids {
@@ -114,7 +120,8 @@ func (svc *Service) Status() workload.Status {
 		}
 	}
 	m := svc.memory.Read(pids, resident, r.State == workload.Running || r.State == workload.Stopped)
-	s.RSS, s.Apart = m.Distinct, m.Apart
+	s.RSS = m.Distinct
+	s.Apart = m.Apart
 	s.Stale = svc.stale.Read(programsOf(r, pids), r.Started, r.State == workload.Running || r.State == workload.Stopped)
 	if s.State != workload.Migrating && s.State != workload.HeldState && r.Role != "" {
 		s.Migration = ""

@@ -19,9 +19,12 @@ import (
 // a live member of its set, until the move can no longer be rolled back.
 func barrierOf(here *resources.Host, r records.Record) sockets.Barrier {
 	a := here.Address(r.Spec)
-	b, ports := sockets.Barrier{Workload: r.Spec.Name, Mutes: r.Cold == nil}, r.Barred // a live member's address is fenced
+	b := sockets.Barrier{Workload: r.Spec.Name, Mutes: r.Cold == nil}
+	ports := r.Barred // a live member's address is fenced
 	if r.Cold != nil {
-		b.NetNS, b.Address, ports = a.NetNS(), a.Addr(), r.Cold.Blocked
+		b.NetNS = a.NetNS()
+		b.Address = a.Addr()
+		ports = r.Cold.Blocked
 	}
 	for _, l := range ports {
 		addr, _ := netip.ParseAddr(l.Address) // the zero address matches any

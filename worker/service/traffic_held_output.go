@@ -63,7 +63,8 @@ func (o *heldOutput) isOpen() bool {
 func (o *heldOutput) setStopping(stopping bool) (was bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	was, o.stopping = o.stopping, stopping
+	was = o.stopping
+	o.stopping = stopping
 	return was
 }
 
@@ -155,7 +156,8 @@ func (svc *Service) pauseInputLocked(first bool, taken *points.Taken) (resume fu
 	if !svc.heldOutput.isWanted() || begins && first {
 		return func(err error) error { return err }, nil
 	}
-	if r.OutputHeld = true; begins {
+	r.OutputHeld = true
+	if begins {
 		if err := svc.host.here.Store.Put(r); err != nil {
 			return nil, err
 		}

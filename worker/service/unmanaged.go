@@ -55,7 +55,8 @@ var (
 
 // Services returns the host's services by name.
 func (h hostSurvey) Services() (all []workerapi.Service) {
-	byPid, members := map[int]unmanagedProcess{}, map[workerapi.ServiceKind]map[string][]unmanagedProcess{}
+	byPid := map[int]unmanagedProcess{}
+	members := map[workerapi.ServiceKind]map[string][]unmanagedProcess{}
 	add := func(kind workerapi.ServiceKind, key string, p unmanagedProcess) {
 		if members[kind] == nil {
 			members[kind] = map[string][]unmanagedProcess{}
@@ -131,7 +132,8 @@ func (h hostSurvey) service(kind workerapi.ServiceKind, key string, ps []unmanag
 		s.Find.Unit = key
 	case workerapi.ServiceProgram:
 		s.Pid, _ = strconv.Atoi(key)
-		s.Name, s.Find.Pid = byPid[s.Pid].Comm+":"+strconv.Itoa(int(ports[0].At.Port())), s.Pid
+		s.Name = byPid[s.Pid].Comm + ":" + strconv.Itoa(int(ports[0].At.Port()))
+		s.Find.Pid = s.Pid
 	case workerapi.ServiceContainer:
 		manager, id, _ := strings.Cut(key, ":")
 		if h.Managed[id] || s.Pid == 0 { // a monitor outlives its container for a moment

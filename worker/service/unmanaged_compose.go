@@ -19,15 +19,18 @@ func (h *Host) withProjects(ctx context.Context, services []workerapi.Service) [
 		return services
 	}
 	for _, c := range all {
-		find, isMember := workload.Find{Container: "docker:" + c.Name}, false
+		find := workload.Find{Container: "docker:" + c.Name}
+		isMember := false
 		i := slices.IndexFunc(services, func(s workerapi.Service) bool { return s.Find == find })
 		for _, r := range h.here.Store.Members(c.Service.Project) {
 			if _, name := r.Place.Project(); name == c.Name { // it was created anew, and is not followed yet
-				find, isMember = r.Spec.Find, true
+				find = r.Spec.Find
+				isMember = true
 			}
 		}
 		if i < 0 && c.State == "restarting" && !isMember {
-			i, services = len(services), append(services, workerapi.Service{Name: find.Container, Kind: workerapi.ServiceContainer})
+			i = len(services)
+			services = append(services, workerapi.Service{Name: find.Container, Kind: workerapi.ServiceContainer})
 		}
 		if i >= 0 {
 			services[i].Find, services[i].Project, services[i].Published = find, c.Service.Project, c.Published

@@ -61,7 +61,8 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 			continue
 		}
 		names, err := m.Runner.Names(ctx)
-		if maps.Copy(host.Containers, names); err != nil {
+		maps.Copy(host.Containers, names)
+		if err != nil {
 			h.here.Log.Warn("cannot name the containers of a manager", "manager", m.Name, "error", err)
 		}
 	}

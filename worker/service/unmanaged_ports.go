@@ -32,7 +32,8 @@ func (p listeningPort) String() string {
 
 // listeners returns the listening sockets in a process's network, by inode.
 func listeners(pid int) map[uint64]listeningPort {
-	first, last := uint16(32768), uint16(60999)
+	first := uint16(32768)
+	last := uint16(60999)
 	if b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
 		_, _ = fmt.Sscan(string(b), &first, &last) // else the kernel's defaults hold
 	}

@@ -28,7 +28,8 @@ func unmanagedProcesses(managed func(cgroup string) bool) (all []unmanagedProces
 		if err != nil || managed(group) || isDrover(pid) {
 			continue
 		}
-		p, network := unmanagedProcess{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}, proc.Namespace(pid, "net")
+		p := unmanagedProcess{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}
+		network := proc.Namespace(pid, "net")
 		if len(listening[network]) == 0 { // also retries if the previous process ended while its tables were read
 			listening[network] = listeners(pid)
 		}

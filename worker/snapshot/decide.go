@@ -29,7 +29,8 @@ type rounds struct {
 
 // add notes a round, and reports whether another would help. spilled says that it has had to wait for the link.
 func (s *rounds) add(r capture.Round, spilled bool) (again bool) {
-	isFirst, before := s.made == 0, s.last
+	isFirst := s.made == 0
+	before := s.last
 	s.made++
 	s.last = r.Took
 	// A round that has mostly read the pages of the one before is followed by a much shorter one.

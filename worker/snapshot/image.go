@@ -51,7 +51,8 @@ func (c *saver) sendImage(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	p, sum := &pieces{out: steps}, sha256.New()
+	p := &pieces{out: steps}
+	sum := sha256.New()
 	buffer := bufio.NewWriterSize(p, imagePiece)
 	if err = c.Driver.Storer.SaveImage(ctx, c.Record, c.whole.setup, io.MultiWriter(buffer, sum)); err == nil {
 		err = buffer.Flush()
@@ -59,7 +60,8 @@ func (c *saver) sendImage(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return errs.Wrap(err, "save its image")
 	}
-	p.SHA256, c.whole.image = hex.EncodeToString(sum.Sum(nil)), &p.storedImage
+	p.SHA256 = hex.EncodeToString(sum.Sum(nil))
+	c.whole.image = &p.storedImage
 	return steps.End()
 }
 
@@ -75,7 +77,8 @@ func (d *Dir) writeImage(m Manifest, to io.Writer) error {
 			return err
 		}
 		_, err = io.Copy(io.MultiWriter(to, sum), piece)
-		if piece.Close(); err != nil {
+		piece.Close()
+		if err != nil {
 			return err
 		}
 	}

@@ -144,7 +144,8 @@ func (d *Dir) Ports(m Manifest) ([]int, error) {
 // Volumes returns throw-away copies of the stored volumes: where each file or directory is, by its path on the tree's host. It
 // makes them in the new directory spare, unless they are staged. skip selects volumes to leave out.
 func (d *Dir) Volumes(ctx context.Context, m Manifest, spare string, skip func(path string) bool) (map[string]string, error) {
-	all, disks := map[string]string{}, map[uint64]int64{}
+	all := map[string]string{}
+	disks := map[uint64]int64{}
 	for _, c := range m.Copies {
 		if c.Volume < 0 || c.Volume >= len(m.Spec.Volumes) || skip(c.Host) {
 			continue

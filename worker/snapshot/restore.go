@@ -89,7 +89,8 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		if err := point.open(ctx, r.Place.Cgroup); err != nil {
 			return workerapi.Unrestorable(err)
 		}
-		req.Images, req.Lazy = point.dir, point.lazily
+		req.Images = point.dir
+		req.Lazy = point.lazily
 	}
 	done, err := x.usePrograms(ctx, r, &req)
 	defer done()

@@ -59,7 +59,8 @@ func (x Restoration) bringCopies(ctx context.Context, r *records.Record, u *reso
 	save := func() error { return x.Host.Store.Put(*r) }
 	restoring := r.Restoring // later steps replace it
 	u.Add(func(context.Context) error {
-		if r.Restoring = restoring; r.Pid != 0 && !x.Host.Drill { // the tree has run
+		r.Restoring = restoring
+		if r.Pid != 0 && !x.Host.Drill { // the tree has run
 			if err := rescueFiles(x.Host, *r); err != nil {
 				return err
 			}
@@ -104,8 +105,10 @@ func (x Restoration) keepFiles(r *records.Record, u *resources.Undo) error {
 	if r.Restoring == nil || x.Host.Drill {
 		return nil
 	}
-	undoable, lost := *r, *r
-	lost.Restoring, lost.Started = nil, time.Now().UTC()
+	undoable := *r
+	lost := *r
+	lost.Restoring = nil
+	lost.Started = time.Now().UTC()
 	lost.Apply(r.Boot, restart.LostInReboot{Now: lost.Started})
 	u.Add(func(context.Context) error { return x.Host.Store.Put(undoable) })
 	r.Restoring = &records.Restoring{Before: lost}
@@ -191,9 +194,11 @@ func (x Restoration) hasCopied(ctx context.Context, r records.Record, c fileCopy
 func afterRestore(f records.Replaced, was volumes.Volume) volumes.Volume {
 	v := f.Volume
 	if was.Brought && was.File && v.File {
-		v.Within, v.SetAside = was.Within, was.SetAside
+		v.Within = was.Within
+		v.SetAside = was.SetAside
 	} else if was.Brought && was.Within == v.Within {
-		v.SetAside, v.Was = was.SetAside, was.Was
+		v.SetAside = was.SetAside
+		v.Was = was.Was
 	}
 	return v
 }
@@ -245,7 +250,8 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 		i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })
 		d := files.OfVolume(v.Number, planned[i].Volume)
 		if v.Number == files.Root {
-			d.Skip, d.About = nil, mirror.Root
+			d.Skip = nil
+			d.About = mirror.Root
 		}
 		return d.OpenCopy()
 	}

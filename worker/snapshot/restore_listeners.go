@@ -26,7 +26,8 @@ func (x Restoration) hasPortTaken(s workload.Spec) bool {
 	})
 	return slices.ContainsFunc(taken, func(other socktab.TCP) bool {
 		return slices.ContainsFunc(wanted, func(own netip.AddrPort) bool {
-			a, b := own.Addr(), other.Local.Addr()
+			a := own.Addr()
+			b := other.Local.Addr()
 			return own.Port() == other.Local.Port() && a.Is4() == b.Is4() && (a == b || a.IsUnspecified() || b.IsUnspecified())
 		})
 	})

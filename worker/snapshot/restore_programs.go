@@ -25,7 +25,9 @@ import (
 // usePrograms makes a restore use the copies of those programs that this host does not have as they were. The caller
 // calls done when the tree has been rebuilt, or could not be.
 func (x Restoration) usePrograms(ctx context.Context, r *records.Record, req *engine.RestoreRequest) (done func(), err error) {
-	h, name, done := x.Host, r.Spec.Name, func() {}
+	h := x.Host
+	name := r.Spec.Name
+	done = func() {}
 	lacking, err := programs.Lacking(ctx, cmp.Or(resources.Rootfs(r.Place.Rooted(r.Spec)), "/"), x.Manifest.Programs)
 	if err != nil {
 		return done, err
@@ -43,7 +45,8 @@ func (x Restoration) usePrograms(ctx context.Context, r *records.Record, req *en
 	if plan == nil && len(lacking) == 0 {
 		return x.keepImages(req)
 	}
-	if r.Notes = append(r.Notes, programNotes(name, lacking)...); !x.Manifest.Point { // a point's images are assembled
+	r.Notes = append(r.Notes, programNotes(name, lacking)...)
+	if !x.Manifest.Point { // a point's images are assembled
 		if req.Images, done, err = x.From.linkImages(); err != nil {
 			return func() {}, err
 		}
@@ -56,7 +59,8 @@ func (x Restoration) usePrograms(ctx context.Context, r *records.Record, req *en
 	}
 	closeImages := done
 	done = func() {
-		if closeImages(); programs.Unlink(h.Store.Home(name)) != nil {
+		closeImages()
+		if programs.Unlink(h.Store.Home(name)) != nil {
 			h.Log.Warn("copies of programs stay until the workload is restored again", "workload", name)
 		}
 	}

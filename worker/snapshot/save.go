@@ -98,7 +98,8 @@ func (c *saver) writers() []int {
 // describe begins the manifest of a dump of the tree, whose current record is r.
 func (c *saver) describe(r records.Record, options engine.Options, final migration.FinalState) Manifest {
 	m := Manifest{Format: format, Spec: r.Spec, Epoch: r.Epoch, Final: final, Engine: c.CRIU, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
-	m.Unit, m.Boots = r.Service.Name, r.Service.Boots
+	m.Unit = r.Service.Name
+	m.Boots = r.Service.Boots
 	if r.State != workload.Stopped {
 		m.KeepStopped = resources.StoppedIn(r.Pids())
 	}

@@ -80,7 +80,8 @@ func (c *Checkpoint) Dump(ctx context.Context, options engine.Options, final mig
 	if err != nil {
 		return nil, m, err
 	}
-	images, kept := files.Through(c.copies.File), c.Host.Store.Output(m.Spec.Name) // its path may lead elsewhere by now
+	images := files.Through(c.copies.File)
+	kept := c.Host.Store.Output(m.Spec.Name) // its path may lead elsewhere by now
 	if err := image.MapReservations(images); err != nil {
 		return nil, m, err
 	}

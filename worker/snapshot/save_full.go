@@ -39,7 +39,8 @@ func (l *lazyImages) Hole(addr uint64, _ uint32, _ uint64) error {
 // Close closes the open space. It is idempotent.
 func (l *lazyImages) Close() error {
 	w := l.w
-	if l.w = nil; w == nil {
+	l.w = nil
+	if w == nil {
 		return nil
 	}
 	return w.Close()

@@ -104,7 +104,8 @@ func (c *saver) describeFirewall(ctx context.Context, m *Manifest) (err error) {
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *saver) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !r.Spec.IsContainer() {
-		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
+		c.whole.programs.OwnRoot = r.Place.Root != ""
+		c.whole.programs.FromInside = options.FromInside()
 		options.External = driver.MergeExternal(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
 	return options
@@ -118,8 +119,10 @@ func (c *saver) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writ
 			return err
 		}
 	}
-	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
-	m.Links, m.Access = c.whole.links, c.whole.access
+	m.Setup = c.whole.setup
+	m.Contents = workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
+	m.Links = c.whole.links
+	m.Access = c.whole.access
 	if c.Servers != nil {
 		m.Servers = c.Servers()
 	}
