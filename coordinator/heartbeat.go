@@ -19,8 +19,9 @@ import (
 	"drover/transfer/link"
 )
 
-// The code in heartbeat*.go answers the hosts' heartbeats and pulses. The leader's HeartbeatReceiver passes each on to the parts that it
-// concerns, and replies with what the record expects of the host. A follower's HeartbeatRelay forwards them. Start with HeartbeatReceiver.
+// The files heartbeat*.go answer the hosts' heartbeats and pulses. The leader's HeartbeatReceiver passes each on to the
+// parts that it concerns, and replies with what the record expects of the host. A follower's HeartbeatRelay forwards
+// them. Start with HeartbeatReceiver.
 
 // HeartbeatReceiver processes the hosts' heartbeats for a leader.
 type HeartbeatReceiver struct {

@@ -9,9 +9,9 @@ import (
 	"drover/internal/rpc"
 )
 
-// The code in podrole*.go is the API as a key with the role pods gets it: the calls of drover-kube, for the containers of pods.
-// Whatever is not listed here is refused, also a call or a field that is added later. Start with podRoleHandler, which lists the
-// routes; calls.go limits them to pods, and fields.go lists what a request may contain.
+// The files podrole*.go are the API as a key with the role pods gets it: the calls of drover-kube, for the containers of
+// pods. Whatever is not listed here is refused, also a call or a field that is added later. Start with podRoleHandler,
+// which lists the routes; podrole_calls.go limits them to pods, and podrole_fields.go lists what a request may contain.
 
 // routes are the patterns of the methods of podCalls.
 var routes = []string{

@@ -2,12 +2,6 @@
 // its errors.
 //
 // An engine never talks to another host, never decides who owns a tree, and knows nothing of workloads or migrations.
-// Start with Engine. The subpackages are:
-//
-//   - criu, the implementation
-//   - enginetest, the test suite for the contract
-//   - image, for CRIU's files and its page-server protocol
-//   - track, which finds the pages that a running tree has changed
-//   - lazy, which fills in memory that was sent separately from the images
-//   - fake, which writes simulated dumps for tests
+// Start with Engine. Package criu implements it, and README.md lists the other packages. testenv/enginetest has the tests
+// of the contract.
 package engine

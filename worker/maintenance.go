@@ -22,11 +22,11 @@ import (
 	"drover/worker/host/pace"
 )
 
-// The code in maintenance*.go runs maintenance commands on a host, each at most once.
+// This file runs maintenance commands on a host, each at most once.
 //
 // Each order has a directory, which is on disk before the command starts. A shell in a new session locks the directory
-// while the command runs, and then writes the exit code there. The command therefore outlives the worker, which it may
-// be upgrading, and the next worker can read its state.
+// while the command runs, and then writes the exit code there. The command therefore outlives the worker, which it may be
+// upgrading, and the next worker can read its state.
 
 // The files in an order's directory.
 const (

@@ -13,8 +13,8 @@ import (
 	"drover/worker/service"
 )
 
-// The code in upgrade*.go finds what stands in the way of replacing a host's daemons by this program. It runs beside the old
-// daemons, and changes nothing. Start with CheckUpgrade.
+// CheckUpgrade finds what stands in the way of replacing a host's daemons by this program. It runs beside the old
+// daemons, and changes nothing.
 
 // UpgradeReport is the result of CheckUpgrade.
 type UpgradeReport struct {

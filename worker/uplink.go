@@ -10,10 +10,10 @@ import (
 	"drover/internal/errs"
 )
 
-// The code in uplink*.go connects a worker to the coordinators: it chooses one, and sends and paces the heartbeats.
+// The files uplink*.go connect a worker to the coordinators: they choose one, and send and pace the heartbeats.
 //
-// Each host tries the coordinators in its own order. That spreads a fleet over them, and the hosts of a dead one over
-// the rest.
+// Each host tries the coordinators in its own order. That spreads a fleet over them, and the hosts of a dead one over the
+// rest.
 
 // Coordinators calls the coordinators in turn, starting with the one that answered last.
 type Coordinators struct {

@@ -1,5 +1,3 @@
-// Package worker is where cmd/drover starts the programs that run as root on each host: the daemon (New), and the
-// helper processes that the daemon starts from the same binary (Helper). Their code is in worker/internal.
 package worker
 
 import (

@@ -20,11 +20,6 @@ import (
 	"drover/transfer/link"
 )
 
-// The code in compose*.go keeps the members of a compose project's set in step with what compose does.
-//
-// In a project that was adopted as a whole, a container that runs becomes a member (join.go). One that has ended is left to
-// the others when the project changes hosts (carry.go).
-
 // ComposeProjects is a leader's care for compose projects.
 type ComposeProjects struct {
 	Node       *node.Node

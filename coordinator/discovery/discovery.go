@@ -1,5 +1,9 @@
 // Package discovery says what runs on hosts besides their workloads, whether a host may go down with it, and how it could
 // be adopted and moved. Hosts are asked each time; nothing is remembered. Start with Discovery, then examine.go.
+//
+// The files compose*.go keep the members of a compose project's set in step with what compose does. In a project that was
+// adopted as a whole, a container that runs becomes a member (compose_join.go). One that has ended is left to the others
+// when the project changes hosts (compose_carry.go).
 package discovery
 
 import (

@@ -1,5 +1,8 @@
 // Package health answers what is wrong and why: the overview, the problems, their mutes, and the explanation of one
-// subject (coordinator/health makes the rows). It owns the snapshots that views share. Start with Health.
+// subject. It owns the snapshots that views share. Start with Health.
+//
+// The files decide*.go are pure. They make the short rows and totals of views, and grade the reasons that other packages
+// give. Start there with decide_fleet.go, then decide_severity.go.
 package health
 
 import (

@@ -1,5 +1,3 @@
-// Package maintenances takes hosts out of service in waves and runs a command on each (coordinator/maintenances decides).
-// It also says whether hosts can be switched off. Start with Maintenances, then loop.go.
 package maintenances
 
 import (

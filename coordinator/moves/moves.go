@@ -1,5 +1,3 @@
-// Package moves admits migrations, and runs their drivers (coordinator/moves has the protocol). It also asks the doctor,
-// does dry runs, and tells hosts and people the verdicts. Start with Moves, then migrate.go.
 package moves
 
 import (

@@ -6,9 +6,9 @@ import (
 	"drover/coordinator/api"
 )
 
-// The code in site*.go recovers a site's workloads in stages. The API and a site's file call a stage a group; it has nothing to
-// do with the groups that placement keeps apart. Start with InOrder, which drills use too, then RecoverSite. Sites owns the
-// recoveries that a leader runs.
+// The files site*.go recover a site's workloads in stages. The API and a site's file call a stage a group; it has nothing
+// to do with the groups that placement keeps apart. Start with InOrder, which drills use too, then RecoverSite. Sites
+// owns the recoveries that a leader runs.
 
 // InOrder calls do for each stage, with the index of the stage's first workload. It stops when ctx is done, or when a
 // stage fails whose OnFailure is not api.GroupContinue. It then calls skip for each remaining workload, with the name

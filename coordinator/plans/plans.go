@@ -1,5 +1,3 @@
-// Package plans runs plans: lists of moves, drains, returns and scheduled drills (coordinator/plans decides). It also
-// records the rules that plans follow: cordons, labels, groups and limits. Start with Plans, then loop.go.
 package plans
 
 import (

@@ -1,6 +1,3 @@
-// Package protection tells the hosts which restore points to take and to keep (coordinator/protection decides), and finds
-// the points that they have. It owns the orders given and the doctor's opinions of point hosts. Start with Protector,
-// then orders.go.
 package protection
 
 import (

@@ -20,9 +20,6 @@ import (
 	"drover/internal/model/reason"
 )
 
-// The code in backup*.go makes encrypted backups of the record, on request and on a schedule. It owns what the leader knows of
-// the last ones. Start with Backups; file.go has the format, and schedule.go the loop.
-
 // Backups is a leader's backups.
 type Backups struct {
 	node     *node.Node

@@ -23,9 +23,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in takeover*.go finds the trees and restore points that hosts have from another record, and lets an admin add their
-// workloads to this one. It keeps no state. Start with Takeover, then takeover.go.
-
 const (
 	askWithin = 30 * time.Second
 	askAtOnce = 32

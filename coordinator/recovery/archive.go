@@ -20,9 +20,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in archive*.go finds off-site points through the hosts, which have the credentials, fetches them, and reads the
-// files of any point. It owns the progress of fetches. Start with Archive.
-
 const (
 	listWithin         = 2 * time.Minute
 	optionalListWithin = 10 * time.Second // for a list that the answer can do without

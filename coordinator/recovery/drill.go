@@ -23,11 +23,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in drill*.go rehearses recoveries: it has isolated copies restored from restore points and probed, and records how
-// that went. It owns the capacity that drills reserve on hosts. A drill lasts as long as its call,
-// which an operation or a plan makes. It also orders the trials of
-// restore points (trials.go). Start with Drills.
-
 // Drills is a leader's drills.
 type Drills struct {
 	node       *node.Node

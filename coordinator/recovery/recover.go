@@ -1,5 +1,3 @@
-// Package recovery brings lost workloads back from their restore points: when a person asks, or when a lease has run
-// out. It owns the leases that the leader grants. Start with Recovery and Recover, then failover.go.
 package recovery
 
 import (

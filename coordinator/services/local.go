@@ -20,7 +20,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in local*.go is the leader's side of the hosts' local state: what a host has beyond a fresh installation.
+// The files local*.go are the leader's side of the hosts' local state: what a host has beyond a fresh installation.
 //
 // Each worker keeps its own inventory. The leader adds what one host cannot know: whether another host has the same. It
 // remembers none of that, and asks the hosts whenever a removal depends on it. A host that does not answer has nothing.
@@ -28,7 +28,7 @@ import (
 // An operator's decisions are in the record. A worker stores a copy, so that it can take restore points without a leader,
 // and reports its sum in each heartbeat. The leader sends the decisions again whenever that sum differs.
 //
-// Start with Inventories, then compare.go and decisions.go.
+// Start with Inventories, then local_compare.go and local_decisions.go.
 
 const (
 	listWithin        = 30 * time.Minute // a host may have to read all its files for their sums

@@ -17,9 +17,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in prepare*.go makes a host able to take the workloads of others, and finds the hosts that would start their own
-// copies of them. The workers know what is needed and what is missing; it passes their answers and files on. Start with
-// Preparer.
+// The files prepare*.go make a host able to take the workloads of others, and find the hosts that would start their own
+// copies of them. The workers know what is needed and what is missing; the leader passes their answers and files on.
+// Start with Preparer.
 //
 // The leader asks the hosts about their own copies every 10 s, and less often in a large fleet.
 

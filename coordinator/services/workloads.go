@@ -1,6 +1,8 @@
 // Package services starts, stops, restores, continues and removes workloads, and follows their logs. It owns the claims
-// that keep two orders from starting one workload. It has no loop: heartbeats call SettleStarts. Start with Services,
-// then starts.go, which every start of a tree goes through.
+// that keep two orders from starting one workload. Heartbeats call SettleStarts. Start with Services, then starts.go,
+// which every start of a tree goes through.
+//
+// It also prepares hosts for services (prepare*.go), and compares their local files (local*.go).
 package services
 
 import (

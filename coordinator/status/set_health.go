@@ -8,7 +8,8 @@ import (
 	"drover/internal/model/reason"
 )
 
-// The code in set*.go has the pure decisions about a set as a whole: the order of its members, and whether all are protected.
+// The files set*.go have the pure decisions about a set as a whole: the order of its members, and whether all are
+// protected.
 
 // PartlyProtected returns a problem for each set of which a recovery, or an automatic one, would bring back only some of
 // the living members.

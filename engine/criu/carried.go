@@ -16,7 +16,7 @@ import (
 )
 
 // hiddenFiles hides a tree's quiet connections and epoll files from CRIU, which learns of descriptors only by listing
-// /proc/PID/fd. The interceptor answers that call. See package carry.
+// /proc/PID/fd. The interceptor answers that call. See package conns.
 type hiddenFiles struct {
 	onHost func() map[int]int // as in hiddenMemory
 	// choice waits for the result of startHidingFiles. It is nil before, and CRIU is then shown everything.

@@ -24,7 +24,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// hiddenTasks hides a tree's plain threads and forks from CRIU, and describes them in its place (see package plain).
+// hiddenTasks hides a tree's plain threads and forks from CRIU, and describes them in its place (see package tasks).
 // They are chosen while the tree's cgroup is frozen, and the injector keeps them stopped while that is thawed for CRIU.
 //
 // All methods work on a nil hiddenTasks, which hides nothing.

@@ -15,8 +15,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// The code in vmflags*.go generates the mapping headers and flags of /proc/PID/smaps cheaply. Reading the real file makes the
-// kernel visit every page, which locks the memory for 10 to 60 ms per GiB.
+// This file generates the mapping headers and flags of /proc/PID/smaps cheaply. Reading the real file makes the kernel
+// visit every page, which locks the memory for 10 to 60 ms per GiB.
 //
 // A BPF program reads the flags. Their bit positions are not a stable ABI, so the names are learned from this process's
 // own mappings. A flag that was not seen there is an error.

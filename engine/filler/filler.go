@@ -47,7 +47,7 @@ type Filler struct {
 	memory   Memory
 	engine   *net.UnixConn
 	criu     *net.UnixConn
-	cloner   *net.UnixConn // see package forklink
+	cloner   *net.UnixConn // see forklink.go in package tasks
 	spaces   []*space      // processes from the images first; nil until the engine connects
 	unheld   []*space      // spaces whose userfaultfd the engine does not have yet
 	missing  int           // number of userfaultfds that CRIU has yet to send

@@ -22,7 +22,7 @@ const (
 	firstCarriedID = 1 << 32
 )
 
-// Carried lists the TCP connections and epoll files that drover moves itself. See package carry.
+// Carried lists the TCP connections and epoll files that drover moves itself. See package conns.
 type Carried struct {
 	// Clock is the time of TCP's timestamps, just after the connections were read.
 	Clock uint32

@@ -2,8 +2,8 @@ package image
 
 import "sync"
 
-// The code in xsave*.go describes the area in which x86-64 saves a thread's floating-point and vector registers. It is what
-// ptrace reads and writes as NT_X86_XSTATE. The positions of its later components differ between processors.
+// This file describes the area in which x86-64 saves a thread's floating-point and vector registers. It is what ptrace
+// reads and writes as NT_X86_XSTATE. The positions of its later components differ between processors.
 
 // The fixed parts of an area: the registers of x87 and SSE, and the header, whose first word has a bit for each component
 // that is not in its initial state.

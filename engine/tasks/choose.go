@@ -23,7 +23,7 @@ const Least = 16
 type Tree struct {
 	Root     int
 	External []string // CRIU's keys of the files that it is to leave out
-	// Carry, if not nil, has package carry choose among the tree's descriptors, and returns those that it hides by the pids on
+	// Carry, if not nil, has package conns choose among the tree's descriptors, and returns those that it hides by the pids on
 	// this host. whole has the processes of which it should take all that it can.
 	Carry func(pids []int, whole map[int]bool) map[int]image.Hidden
 }

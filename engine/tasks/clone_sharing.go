@@ -9,7 +9,7 @@ import (
 )
 
 // A fork shares anonymous pages with its parent by keeping the parent's mapping. The filler puts those pages into the parent
-// first, and the fork discards all others. See package forklink.
+// first, and the fork discards all others. See forklink.go.
 
 // Sharable returns the parts of a fork's anonymous mappings that it can keep of its parent's.
 func Sharable(parent *image.Origin, f *image.Fork) (all []image.Range) {

@@ -36,7 +36,7 @@ func (k *kernel) signalsOf(r bpf.Record) uint64 {
 	return ^k.file.signals.Of(r) &^ (1<<(unix.SIGKILL-1) | 1<<(unix.SIGSTOP-1))
 }
 
-// plainDescriptors describes the descriptors of a fork. carried lists its own sockets and epoll files, which package carry
+// plainDescriptors describes the descriptors of a fork. carried lists its own sockets and epoll files, which package conns
 // must take for it to be plain.
 func (c *chooser) plainDescriptors(pid int, parent map[uint64]int) (all []image.ForkDescriptor, carried []int, why cause) {
 	f := c.file

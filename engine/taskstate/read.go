@@ -17,7 +17,7 @@ import (
 type Tree struct {
 	Root int
 	Pids []int // all its processes
-	// IsPlainFork reports whether a process is a plain fork (package plain). It may be nil.
+	// IsPlainFork reports whether a process is a plain fork (package tasks). It may be nil.
 	IsPlainFork func(pid int) bool
 	// Quick leaves out the mappings of processes without protection keys. That finds all state that a dump could damage.
 	Quick bool

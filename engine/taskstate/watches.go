@@ -15,8 +15,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// The code in watches*.go finds the files that a tree watches with inotify or fanotify on overlayfs. The kernel tells only
-// their inode numbers and handles, and an overlay's handles cannot be opened, so CRIU has to be given their paths.
+// This file finds the files that a tree watches with inotify or fanotify on overlayfs. The kernel tells only their inode
+// numbers and handles, and an overlay's handles cannot be opened, so CRIU has to be given their paths.
 //
 // Start with OnOverlays.
 

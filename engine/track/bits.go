@@ -21,7 +21,7 @@ func NewSoftDirty(t engine.Tree) Tracker { return newExact(t, bitsMethod{}, slog
 // bitsMethod reads and clears the kernel's soft-dirty bits.
 //
 // A page is unchanged if its bit is clear, it is in the same frame as in the last round, and the kernel has done nothing
-// to it that the bit would miss (package mmwatch). The tree is not stopped, but a process's page faults wait while its
+// to it that the bit would miss (mmwatch*.go). The tree is not stopped, but a process's page faults wait while its
 // bits are cleared.
 type bitsMethod struct{}
 

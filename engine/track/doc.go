@@ -13,8 +13,8 @@
 //   - hash works anywhere. Each round hashes all memory.
 //
 // Only the kernel is trusted to say that a private page is unchanged. The 64-bit hashes of hash are no proof, so its
-// freeze compares every page by its 128-bit digest ([drover/transfer]). A change missed in a round costs time, but
-// cannot corrupt memory. hash lengthens every move and restore point in proportion to the memory.
+// freeze compares every page by its 128-bit digest ([drover/transfer]). A change missed in a round costs time, but cannot
+// corrupt memory. hash lengthens every move and restore point in proportion to the memory.
 //
 // # The wp tracker
 //
@@ -26,7 +26,8 @@
 // Besides written pages, the freeze treats these as changed:
 //
 //   - shared and file-backed memory, mappings not yet tracked, and pages that could not be read;
-//   - all memory of a process that has a file open with O_DIRECT or on FUSE, an io_uring that is not plain or pinned pages (VmPin);
+//   - all memory of a process that has a file open with O_DIRECT or on FUSE, an io_uring that is not plain or pinned
+//     pages (VmPin);
 //   - pages found by the last round. A device, FUSE or process_vm_writev may have pinned one before it was protected.
 //     Only the freeze guarantees that no call of the tree is in progress.
 //
@@ -37,8 +38,8 @@
 //
 //   - A round splits a shared mapping that begins to grow, or is replaced by a larger one, between two of the tracker's
 //     system calls. The program's next mremap of that mapping then fails with EFAULT.
-//   - The first write to a page after each round causes a page fault and splits a huge page. After a rollback,
-//     khugepaged merges the pages only slowly.
+//   - The first write to a page after each round causes a page fault and splits a huge page. After a rollback, khugepaged
+//     merges the pages only slowly.
 //
 // # The softdirty tracker
 //
@@ -52,9 +53,39 @@
 // worker tests the programs at its start. If the kernel refuses them, as under lockdown=confidentiality, the host uses
 // hash.
 //
-// The process is never stopped, so a worker that dies leaves nothing to undo. But its page faults wait while the bits
-// are cleared, and an access to a huge page waits while that is split. `drover show` reports how often and how long,
-// for a move and for the newest restore point.
+// The process is never stopped, so a worker that dies leaves nothing to undo. But its page faults wait while the bits are
+// cleared, and an access to a huge page waits while that is split. `drover show` reports how often and how long, for a
+// move and for the newest restore point.
+//
+// # What a soft-dirty bit misses
+//
+// BPF programs (mmwatch*.go, from [OpenMMWatch]) note these changes in the kernel, so the process is never stopped. They
+// work on x86-64.
+//
+//   - A page is written after its bit was read, and before that is cleared. The programs note every page fault in that
+//     time.
+//   - mremap moves a whole page table, perhaps away and back while a round reads it. They note where pages are moved to.
+//   - A discarded page is read, and becomes the kernel's page of zeros. The tracker sees that its frame differs.
+//   - A new or grown mapping is soft-dirty as a whole, so mprotect or a fault makes pages writable without their bits.
+//     The mapping then loses its mark in a merge. The programs note each mprotect, and each fault in such a mapping.
+//   - Another program clears the bits. The writes to clear_refs are counted.
+//
+// A noted fault counts for all 2 MiB around it, unless it is a write to a small, protected page. If the kernel skips a
+// BPF program, or more than 65,536 notes wait, all pages count as changed, once.
+//
+// # The softdirty tracker before Linux 6.9
+//
+// Attaching the programs and detaching them waits for an RCU-tasks grace period, and cannot be interrupted. Before 6.9
+// that period waits for the init of each pid namespace that is ending, which waits for all its processes. If one of those
+// depends on the worker, the three wait for ever, and so does every modprobe. On these kernels:
+//
+//   - A worker outside the host's pid namespace, as in a container, does not attach the programs and uses hash.
+//   - Any other worker attaches them once, at its start, and leaves them until it exits. No move or restore point waits
+//     for a grace period. It does not attach them if wp works, and keepers never do.
+//   - If attaching takes over 10 s, the worker starts without them and uses hash until its next start.
+//
+// A worker's exit still waits for a namespace that cannot end, such as one with a process on a dead NFS server. The
+// kernel's own deadlock also remains for a privileged container that ends inside modprobe just as the worker exits.
 //
 // # Limits of the softdirty tracker
 //
@@ -78,6 +109,5 @@
 //
 // `go test ./testenv/engine -run 'TestWhatTrackers|TestTrackersUnderDrawn'` compares the tracked memory byte for byte
 // with the frozen tree, under mmap, munmap, mremap, madvise, fork, brk and mprotect. `make soak JOB=repeats` has a long
-// run. `make soak JOB=trackers` draws programs that also discard, swap and use huge pages, for each of Debian's
-// kernels.
+// run. `make soak JOB=trackers` draws programs that also discard, swap and use huge pages, for each of Debian's kernels.
 package track

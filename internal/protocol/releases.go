@@ -49,7 +49,7 @@ func ReleaseSpeaking(protocol int) (number string, ok bool) {
 }
 
 // Version returns the version of a program that was built with these settings, in the form of packaging/version. It is
-// Current alone if they name no commit.
+// CurrentRelease alone if they name no commit.
 func Version(settings []debug.BuildSetting) string {
 	vcs := map[string]string{}
 	for _, s := range settings {

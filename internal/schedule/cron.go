@@ -1,3 +1,5 @@
+// Package schedule reads the times at which people want things done, in their time zones: cron expressions (Cron) and
+// weekly maintenance windows (window.go).
 package schedule
 
 import (

@@ -1,3 +1,5 @@
+// Package text handles what people write and read: files as editors save them (Decode), mistyped words (Meant), and the
+// advice in errors (ForSnapshot).
 package text
 
 import (

@@ -139,7 +139,7 @@ func (fo *follower) ended(inRollback bool) {
 	w.say(h.name, "notes that the tree %s, armed: %t", &end, fo.restartState().Armed())
 }
 
-// rearm gives the unit back to systemd, as service.managerController.RearmLocked does.
+// rearm gives the unit back to systemd, as rearmLocked of service.Service does.
 func (fo *follower) rearm() {
 	h := fo.h
 	p, s, u := &h.place, &fo.service, &h.unit

@@ -1,6 +1,6 @@
 package statelist
 
-// taskStruct is a thread. Where a reason names CRIU, package plain does the same for the threads that it hides from CRIU.
+// taskStruct is a thread. Where a reason names CRIU, package tasks does the same for the threads that it hides from CRIU.
 var taskStruct = Struct{"task_struct", []Group{
 	{Listed, `thread_info thread flags atomic_flags exec_state futex rseq seccomp nsproxy fs real_fs files signal sighand
 		cred real_cred security mm active_mm`, "see their lists; flags and atomic_flags are in that of PF_, and security in that of lsm_blob_sizes"},

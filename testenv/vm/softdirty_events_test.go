@@ -19,7 +19,7 @@ import (
 
 const hugeBytes = 512 * image.PageSize
 
-// eventsAreNoted tests package mmwatch, which needs a kernel that allows tracing programs.
+// eventsAreNoted tests track.MMWatch, which needs a kernel that allows tracing programs.
 func eventsAreNoted(t *testing.T) {
 	t.Run("faults", faultsAreNotedOnlyWhileTheBitsAreReadAndCleared)
 	t.Run("new mapping", faultsInANewMappingAreNoted)

@@ -1,6 +1,3 @@
-// Package barrier lets the sessions of a set, a group of workloads that move together, wait for each other on one host.
-// An attempt to freeze has several named barriers (Point). If one member must retry, all start a new attempt, and if one
-// leaves, the others fail instead of waiting for ever. Start with Sets.Join and Member.Wait.
 package barrier
 
 import (

@@ -10,9 +10,6 @@ import (
 	"drover/internal/model/migration"
 )
 
-// The code in joint*.go keeps the restores of a set's members in step on one host, in a recovery or a drill. No member runs until
-// all are rebuilt, and if one fails before that, all do. Start with RestoreTogether.
-
 // The barriers of a restore, in their order.
 const (
 	claimed  Point = "claimed"  // all have said which volumes they have

@@ -9,22 +9,20 @@
 // A check is no guarantee, since the tree may open another file a moment later. The restore then fails while the source
 // is still held, and the migration is rolled back.
 //
-// This package sets the order, and the checks are in one package for each topic:
+// Start with checks.go, which lists the checks in their order. The name of a file begins with its topic:
 //
-//	processes    namespaces, sessions, pids, users, cgroup limits
-//	descriptors  anonymous inodes, inotify, devices, terminals, file locks
-//	files        open and mapped files, programs, mounts, the root directory
-//	volumes      the directories that move with a workload
-//	sockets      TCP connections, unix sockets, pipes
+//	processes    namespaces, sessions, states of threads; on the target pids, users and cgroup limits
+//	descriptors  anonymous inodes, inotify, pidfds, devices, terminals, file locks
+//	files        open and mapped files, which CRIU reopens by path; programs, mounts, the root directory
+//	volumes      the directories that move with a workload: who else uses them, and whether they fit
+//	sockets      TCP connections, unix sockets and pipes, and whether their other ends survive a move
 //	network      the address, ports, the network namespace
 //	ipc          shared memory, message queues, semaphores
 //	memory       how much memory the tree needs, and of which kinds
-//	services     systemd units, configuration, the host's daemons
-//	sets         workloads that must move together
+//	sets         workloads that must move together, because they talk to each other on this host
 //	machine      CPU, kernel, CRIU, the worker's capabilities
 //
-// Package base has what they share. Most topics gather facts in a type Source or Target, and turn them into findings in
-// separate Check methods. To add a check, write it in its topic and call it from checks.go.
-//
-// Start with checks.go, which lists the checks.
+// Most topics gather facts in TOPIC_source.go and TOPIC_target.go, and turn them into findings in separate methods.
+// Package check has what they share. Checks for one kind of workload lie with its driver, in check*.go of
+// worker/driver/unit and worker/driver/container/manager.
 package doctor

@@ -77,7 +77,7 @@ func (src *socketsSource) isToService(peer socktab.Unix) bool {
 // OtherEnd says who has the other end of one of the tree's unix sockets.
 type OtherEnd struct {
 	Cgroup string // the absolute path of that process's cgroup
-	// Joins is true if the connection survives when both workloads move together; see package pairs.
+	// Joins is true if the connection survives when both workloads move together; see pairs.go in package sockets.
 	Joins bool
 	// Serves is true if the tree is the connection's client.
 	Serves bool

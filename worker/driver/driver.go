@@ -2,7 +2,7 @@
 // systemd unit, a container, a container of a pod. Start with Driver, which consists of six small interfaces.
 //
 // plain.go has a default for each interface, and engines.go puts a driver's hooks around dumps and restores. A new kind
-// is a package below this one and a line in package drivers. Package drivertest holds it to the contract.
+// is a package below this one and a line in package kinds. testenv/drivertest holds it to the contract.
 //
 // Three terms recur. A workload's tree is its processes. Its keeper is the process of drover's that watches the tree and
 // runs CRIU on it. Its place (records.Place) is what the host provides for it: a cgroup, volumes and a root directory.

@@ -7,8 +7,9 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in treestate*.go has the hooks that every process tree gets, whatever its kind. They save and restore what CRIU leaves
-// out: limits and priorities, the configuration of the network, and the state of connections outside their sockets.
+// The files treestate*.go have the hooks that every process tree gets, whatever its kind. They save and restore what CRIU
+// leaves out: limits and priorities, the configuration of the network, and the state of connections outside their
+// sockets.
 //
 // Start with treeDumpHooks and treeRestoreHooks. Package hooks decides their order.
 

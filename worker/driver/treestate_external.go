@@ -16,7 +16,7 @@ import (
 )
 
 // dumpExternalConnections returns the hook that relays the connections which cannot leave the host, or removes them from
-// the images. See package external.
+// the images. See package sockets.
 func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
 	spec := r.Spec
 	var policy sockets.CutPolicy

@@ -1,5 +1,3 @@
-// Package files lists the directories that go with a workload, and copies them. A driver returns the List. A Sender
-// writes its changes in passes, and a Receiver applies them, for moves, checkpoints and restore points alike.
 package files
 
 import (
@@ -30,7 +28,7 @@ const (
 	VarTmp = Root + 6
 	// Local is the host's "/", as far as it has local files that go with the tree (package worker/files/local).
 	Local = Root + 7
-	// HostShm and HostTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package shmfiles).
+	// HostShm and HostTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (worker/driver/shm).
 	HostShm = Root + 20
 	HostTmp = Root + 21
 	// FirstOfPod is a pod's /dev/shm. Its emptyDirs follow.

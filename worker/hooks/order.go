@@ -3,7 +3,7 @@ package hooks
 // Name identifies a hook in the lists below, in the log and in a move's report.
 type Name string
 
-// The hooks of every tree are in package treestate.
+// The hooks of every tree are in treestate*.go of package driver.
 const (
 	Settings            Name = "settings"             // cgroup limits and priorities
 	Gateways            Name = "gateways"             // the hosts through which a cluster network reaches the outside

@@ -1,3 +1,5 @@
+// Package host knows two things about the machine that a worker runs on: which boot this is (boot.go), and what has been
+// changed behind the worker's back (drift.go). The packages below it have its accounts, mounts, packages and priorities.
 package host
 
 import (

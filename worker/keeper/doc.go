@@ -1,5 +1,4 @@
-// Package keeper implements `drover keeper`, the small process that owns one tree. The worker starts it in a new
-// session.
+// Package keeper implements `drover keeper`, the small process that owns one tree. The worker starts it in a new session.
 //
 // A keeper starts its tree or watches an existing one, is the parent of a restored tree, reaps children, records the
 // tree's exit, runs CRIU and keeps CRIU's holds. It outlives the worker, which calls it through a unix socket; a
@@ -9,6 +8,10 @@
 // end its hold (holder.go). It stores only the tree's state, in its run directory. Client and Spawn are the worker's
 // side, Main is the process's entry point, protocol.go defines the messages, and setup.go prepares and executes the
 // tree's command.
+//
+// A keeper also forwards the DNS queries of a tree with its own network to the current host's name servers
+// (resolver*.go). Programs read /etc/resolv.conf only once, so their queries to loopback must keep working on a host with
+// other servers. The sockets come from network.ListenForNames.
 //
 // # The protocol is frozen
 //

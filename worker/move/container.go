@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// First bytes that select a request on a file channel; see also askWanted. The request of tree.SourceFiles.Ask starts
+// First bytes that select a request on a file channel; see also askWanted. The request of service.Source.Ask starts
 // with its blocksum.Kind.
 const (
 	askImage   = 0xfe

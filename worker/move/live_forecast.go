@@ -20,7 +20,7 @@ import (
 )
 
 // forecaster tells the target which quiet connections and io_uring instances the running tree has, so that they are built
-// before the freeze. See the packages carry and iouring.
+// before the freeze. See the packages conns and iouring.
 type forecaster struct {
 	s    *session
 	tree *service.Source

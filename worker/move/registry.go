@@ -57,9 +57,9 @@ type Config struct {
 	// source can resume (default 10 s), and that of sending a frozen tree, after which the cut-over is cancelled
 	// (default 1 min).
 	StillFor time.Duration
-	// CRIUConnections leaves all connections of the trees that leave or arrive to CRIU. See package carry.
+	// CRIUConnections leaves all connections of the trees that leave or arrive to CRIU. See package conns.
 	CRIUConnections bool
-	// CRIUTasks does the same for threads and processes. See package plain.
+	// CRIUTasks does the same for threads and processes. See package tasks.
 	CRIUTasks bool
 	Log       *slog.Logger
 }

@@ -11,7 +11,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in foreign*.go reads the logs that other programs keep of adopted workloads: systemd's journal, and those of container
+// This file reads the logs that other programs keep of adopted workloads: systemd's journal, and those of container
 // managers. Start with CopyForeign.
 //
 // Such a log has no offsets. A position in it is the time of a line in nanoseconds, plus the number of earlier lines with

@@ -15,7 +15,8 @@ import (
 	"drover/worker/files/mirror"
 )
 
-// The code in browse*.go lists and copies the files of a restore point, by the paths that the workload saw. Start with browseFiles.
+// The files browse*.go list and copy the files of a restore point, by the paths that the workload saw. Start with
+// browseFiles.
 
 // BrowseFirst is browseFiles with the first of several sets of places that has the path.
 func BrowseFirst(ctx context.Context, point Source, views []map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {

@@ -10,7 +10,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in objects*.go stores named, immutable byte strings in a directory or in an S3 bucket. Start with ObjectStore and OpenStore.
+// The files objects*.go store named, immutable byte strings in a directory or in an S3 bucket. Start with ObjectStore and
+// OpenStore.
 
 // ObjectStore holds objects. Names are relative paths with slashes. All methods may be called from several goroutines, and
 // each sees what earlier calls have done.

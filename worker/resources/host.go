@@ -42,9 +42,9 @@ type Host struct {
 	Log    *slog.Logger
 	Prober *network.Prober
 	Router *routed.Router // nil if the host has no cluster networks
-	// CRIUConnections leaves all connections of restore points to CRIU. See package carry.
+	// CRIUConnections leaves all connections of restore points to CRIU. See package conns.
 	CRIUConnections bool
-	// CRIUTasks does the same for threads and processes. See package plain.
+	// CRIUTasks does the same for threads and processes. See package tasks.
 	CRIUTasks bool
 	// Hidden are the worker's directories, whose mounts trees do not see.
 	Hidden []string

@@ -18,8 +18,8 @@ import (
 // has it, its sockets and jobs are on, and it serves the ports that it had.
 //
 // The check is due while the workload's record says what to expect. It ends when all has been found in order once, or with
-// `drover continue`. Until then its faults are among the host's problems. It changes nothing: the packages services and
-// attached keep trying to repair their parts. Start with Checker.
+// `drover continue`. Until then its faults are among the host's problems. It changes nothing: manager*.go and package
+// attached keep trying to repair their parts. Start with Host.CheckArrival.
 
 const (
 	// reportAfter is how long a fault lasts before it is a problem of the host. A program may still be starting.

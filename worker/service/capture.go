@@ -9,11 +9,6 @@ import (
 	"drover/worker/snapshot"
 )
 
-// The code in capture*.go takes checkpoints and restore points of a host's workloads. A checkpoint is one complete image in a
-// directory; restore points are taken again and again, and only their changes are sent to other hosts.
-//
-// The package orders the steps and holds the locks; worker/snapshot writes the data. Start with checkpoint.go.
-
 // refreshLocked asks a container's manager for its present settings, stores them in the record, and returns the record.
 func (svc *Service) refreshLocked(ctx context.Context) (records.Record, error) {
 	r := svc.Record()

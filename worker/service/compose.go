@@ -11,10 +11,6 @@ import (
 	"drover/worker/records"
 )
 
-// The code in compose*.go looks after the compose projects that have workloads on this host. It says which services are down or
-// new (health.go), starts members in order and through compose if they were removed (start.go), and decides what a boot
-// does to them (boot.go).
-
 // composeProjects looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
 type composeProjects struct {
 	host *Host

@@ -14,10 +14,6 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// The code in dump*.go has what moves, checkpoints and restore points share when they dump a process tree with CRIU: the
-// options, the engine, the firewall rules that CRIU leaves, and the undoing of a dump that did not finish. Start with
-// Dumper.
-
 // dumpOptions combines the options from inspecting the tree with those for the mounts and namespaces that drover set
 // up.
 func (svc *Service) dumpOptions(ctx context.Context, r records.Record) (engine.Options, error) {

@@ -69,7 +69,7 @@ func (svc *Service) retryUndoDump(was records.Record, then func(undone bool)) {
 	}
 }
 
-// prepareDumpLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
+// prepareDumpLocked makes the service's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
 // marker file a new one would overwrite. It also replaces an outdated keeper, if it can. It refuses a tree
 // that is being moved; what names the caller's purpose in that error.
 func (svc *Service) prepareDumpLocked(ctx context.Context, what string) (records.Record, error) {
@@ -106,7 +106,7 @@ func (svc *Service) undoDumpOnceLocked(ctx context.Context) (undone bool, err er
 }
 
 // recordFinalState records that a checkpoint has left the tree stopped or dead. It runs before the dump's marker file
-// is removed, so it is repeated after a crash. A dead tree's exit is recorded by package follow.
+// is removed, so it is repeated after a crash. A dead tree's exit is recorded in follow.go.
 func (svc *Service) recordFinalState(
 	ctx context.Context, r records.Record, final migration.FinalState, stopped []int,
 ) error {

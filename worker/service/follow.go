@@ -14,13 +14,7 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in follow*.go follows a workload from one process tree to the next: it waits for a tree's end, records the cause,
-// frees what the tree had on the host, and starts or finds the next tree.
-//
-// It only gathers facts and acts. The decisions are those of internal/model/restart. Start with Follower.Follow, then
-// next.go.
-
-// follow starts a background task that waits for the end of e's present tree and records it. Call it once for each
+// follow starts a background task that waits for the end of the service's present tree and records it. Call it once for each
 // tree.
 func (svc *Service) follow() {
 	ended := svc.newTree()

@@ -42,7 +42,7 @@ func (svc *Service) awaitStart(ctx context.Context, was *records.Record, began t
 	}
 }
 
-// awaitSteady is AwaitStart, and then watches the new tree until it has settled. If it ends meanwhile, the status is that
+// awaitSteady is awaitStart, and then watches the new tree until it has settled. If it ends meanwhile, the status is that
 // after its end.
 func (svc *Service) awaitSteady(ctx context.Context, was *records.Record, began time.Time) workload.Status {
 	st := svc.awaitStart(ctx, was, began)

@@ -40,7 +40,7 @@ func (svc *Service) destroy(ctx context.Context, r records.Record, fate resource
 }
 
 // forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds
-// e's lock.
+// the service's lock.
 func (svc *Service) forget(ctx context.Context, r records.Record, fate resources.Fate) error {
 	if r.HasEnded() {
 		r.LeaveCgroup()
@@ -71,7 +71,7 @@ func (svc *Service) forgetSuperseded(ctx context.Context, r records.Record) erro
 	if err := svc.host.here.SetRootAside(r); err != nil {
 		return err
 	}
-	if err := resources.OutdatedOn(svc.host.here).Outlive(r); err != nil { // managerController.GuardData repeats it
+	if err := resources.OutdatedOn(svc.host.here).Outlive(r); err != nil { // guardData repeats it
 		svc.host.log.Error("an outdated copy is still in its path", "workload", svc.Name, "error", err)
 	}
 	return svc.forget(ctx, r, resources.DropOutput)

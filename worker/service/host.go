@@ -260,7 +260,7 @@ func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.S
 func (h *Host) OldData() (all []workerapi.OldData) {
 	const most = 500
 	here := h.here.Store.All()
-	outdated, _ := resources.OutdatedOn(h.here).List() // GuardData reports that
+	outdated, _ := resources.OutdatedOn(h.here).List() // guardData reports that
 	for _, c := range outdated {
 		if files.Exists(c.Path) {
 			all = append(all, workerapi.OldData{Path: c.Path, Workload: c.Workload})

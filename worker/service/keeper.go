@@ -17,9 +17,6 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in keeper*.go makes sure that each process tree has a keeper: the helper process (worker/keeper) that
-// waits for the tree's exit and runs CRIU for it, and that survives a restart of the worker. Start with AwaitEnd.
-
 // awaitEnd waits for the end of a tree, and returns how it ended, or ctx's error. It replaces a keeper that dies
 // meanwhile. pid and birth, the start time, identify the tree's root.
 func (svc *Service) awaitEnd(ctx context.Context, pid int, birth uint64) (keeper.State, error) {

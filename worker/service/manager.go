@@ -11,13 +11,6 @@ import (
 	"drover/worker/records"
 )
 
-// The code in manager*.go controls whether systemd, docker or podman may start an adopted workload on this host. A disarmed
-// service cannot start at all, for example while it is frozen or lives on another host. A pinned one cannot start after
-// the next boot. Rearming gives it back to its manager.
-//
-// The package keeps the workload's record in step with what worker/driver/supervisor does to the manager. Start with
-// disarm.go; guard.go repairs what other programs undo.
-
 // askTimeout bounds a question to a service manager.
 const askTimeout = 5 * time.Second
 

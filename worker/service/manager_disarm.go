@@ -19,7 +19,7 @@ func (svc *Service) disarmLocked(ctx context.Context, r *records.Record, ends bo
 	return svc.disarmWithLocked(ctx, r, ends, r.Service.Disarm)
 }
 
-// disarmForStopLocked is DisarmLocked for a unit that systemd is about to stop with the unit's own commands.
+// disarmForStopLocked is disarmLocked for a unit that systemd is about to stop with the unit's own commands.
 func (svc *Service) disarmForStopLocked(ctx context.Context, r *records.Record, ends bool) error {
 	return svc.disarmWithLocked(ctx, r, ends, r.Service.DisarmForStop)
 }

@@ -18,7 +18,7 @@ func isFencedButArmed(r records.Record) bool {
 	return r.State == workload.Fenced && r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
 }
 
-// disarmFencedLocked disarms the service of e's fenced tree, also if the record cannot be saved. After a failure the
+// disarmFencedLocked disarms the service of the service's fenced tree, also if the record cannot be saved. After a failure the
 // guard tries again. The caller holds the lock.
 func (svc *Service) disarmFencedLocked(ctx context.Context) error {
 	r := svc.Record()
@@ -41,7 +41,7 @@ func (svc *Service) disarmFencedLocked(ctx context.Context) error {
 	return nil
 }
 
-// disarmFenced calls DisarmFencedLocked if r needs it.
+// disarmFenced calls disarmFencedLocked if r needs it.
 func (g *guard) disarmFenced(ctx context.Context, r records.Record) (err error) {
 	if !isFencedButArmed(r) {
 		return nil

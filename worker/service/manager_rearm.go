@@ -56,7 +56,7 @@ func (svc *Service) rearmLocked(ctx context.Context) error {
 	if err := svc.host.here.InstallUnit(ctx, r); err != nil {
 		return err
 	}
-	if s.Disarmed { // Rearm then has systemd read it; else GuardData does both
+	if s.Disarmed { // Rearm then has systemd read it; else guardData does both
 		if err := s.WriteDataCheck(svc.Name, resources.DataDirs(r)); err != nil {
 			return err
 		}

@@ -13,14 +13,6 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// The code in move*.go gives migrations access to a host's workloads. It implements the interfaces of worker/tree;
-// worker/move decides the order of the calls.
-//
-// The verdict of a migration is the coordinators' decision to commit it or to roll it back. A hold is a dump or restore
-// that CRIU has completed except for the last step; the tree's keeper process keeps it open until the verdict. Start
-// with source.go for the host that a workload leaves, and reserve.go for the one that receives it. The cold_ files are
-// for moves that stop the program and start it again on the target.
-
 // Part describes a move's source tree or reservation on this host.
 type Part struct {
 	Migration migration.ID
@@ -130,7 +122,7 @@ func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.E
 	})
 }
 
-// Resign undoes SourceTree.Disarm for a rolled-back migration whose tree died in a reboot. Idempotent.
+// Resign undoes Source.Disarm for a rolled-back migration whose tree died in a reboot. Idempotent.
 func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	svc := h.moved(id)
 	if svc == nil {

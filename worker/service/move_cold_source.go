@@ -145,7 +145,7 @@ func (src *Source) Stop(ctx context.Context, grace time.Duration) error {
 	return err
 }
 
-// Resume rolls a cold move back, and is called instead of SourceTree.Return. If Stop was begun, it is completed,
+// Resume rolls a cold move back, and is called instead of Source.Return. If Stop was begun, it is completed,
 // and a program that has ended is started again.
 func (src *Source) Resume(ctx context.Context, epoch migration.Epoch) error {
 	r := src.svc.Record()

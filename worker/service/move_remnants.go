@@ -141,7 +141,7 @@ func (s *Reservation) acceptDeadLocked(ctx context.Context, r records.Record) re
 	return s.svc.Record()
 }
 
-// KeepsImages reports whether a source needs that directory since SourceTree.Keep.
+// KeepsImages reports whether a source needs that directory since Source.Keep.
 func (h *Host) KeepsImages(images string) bool {
 	return slices.ContainsFunc(h.here.Store.All(), func(r records.Record) bool {
 		return r.Kept != nil && r.Kept.Images == images && r.Alive()

@@ -20,14 +20,14 @@ import (
 // Wanted returns what the source must Supply, or nil if this host's files suffice.
 func (s *Reservation) Wanted() *workerapi.Wanted { return s.record.Place.Wanted }
 
-// Update applies the output of SourceFiles.Mirror.
+// Update applies the output of Source.Mirror.
 func (s *Reservation) Update(ctx context.Context, in io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Receiver.Update(ctx, in)
 }
 
-// TakeLocal answers SourceFiles.OfferLocal.
+// TakeLocal answers Source.OfferLocal.
 func (s *Reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -38,7 +38,7 @@ func (s *Reservation) TakeLocal(ctx context.Context, inv workerapi.Inventory, co
 	return err
 }
 
-// Tell answers SourceFiles.Ask.
+// Tell answers Source.Ask.
 //
 // It also offers a volume's outdated copy or what was set aside for it, which may hold
 // similar files from an earlier move or from a package.

@@ -93,7 +93,7 @@ func (src *Source) dirsOfPass(ctx context.Context, when mirror.When) (files.List
 	return list, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
 }
 
-// OfferLocal offers the host's local files to TargetFiles.TakeLocal at the other end of conn. Mirror then sends those
+// OfferLocal offers the host's local files to Reservation.TakeLocal at the other end of conn. Mirror then sends those
 // that the target wants. For a target that cannot take any, conn is nil: it then fails if the tree needs some.
 func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
 	if conn == nil {

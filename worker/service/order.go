@@ -7,9 +7,6 @@ import (
 	"drover/worker/records"
 )
 
-// The code in order*.go carries out what an operator orders for a workload that stays on its host: start, stop, continue,
-// restart, update, release and remove. Start with start.go.
-
 // mayOwn refuses an order unless it is up to date, this host owns the workload, and no move or start is under way. what
 // names the order in the error.
 func mayOwn(r records.Record, epoch migration.Epoch, what string) error {

@@ -28,7 +28,7 @@ type ending struct {
 	number int64           // among the workload's orders
 }
 
-// endTree ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
+// endTree ends the service's tree as Stop does. prepare may change the record beforehand, or refuse.
 func (svc *Service) endTree(
 	ctx context.Context, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error,
 ) error {

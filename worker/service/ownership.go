@@ -12,19 +12,13 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// The code in ownership*.go keeps a host from running a workload that belongs to another host by now.
-//
-// The coordinators raise a workload's epoch whenever they give it to a host, so a tree of an older epoch is a stale
-// copy. Such a tree is fenced: it is frozen and loses its address, but is killed only on request. Start with
-// Fencer.Superseded.
-
 // errSuperseded is the reason for ending the commands of a tree that is fenced.
 var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service lives on another host by now")
 
 // Superseded fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
 // migration's source is abandoned. A tree at epoch or later is left alone. The copy
-// is marked as outlived, so that managerController.GuardData moves its volumes out of their paths.
+// is marked as outlived, so that guardData moves its volumes out of their paths.
 func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
 	svc, err := h.listed(name)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // still needs the verdict, but must not resume the tree. So the coordinators withhold the verdict until the tree's
 // status says Abandoned, and the rollback then leaves the tree fenced.
 
-// abandonLocked fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds e's
+// abandonLocked fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds the service's
 // lock.
 func (svc *Service) abandonLocked(ctx context.Context, r records.Record) error {
 	if r.IsAbandoned() {

@@ -19,7 +19,7 @@ func (h *Host) BetweenPoints(ctx context.Context, name string) (done func(), err
 	return svc.lockTree(ctx, 1)
 }
 
-// lockTree acquires e's treeLock: with weight 1 for an inspection, and with allReaders for a dump.
+// lockTree acquires the service's treeLock: with weight 1 for an inspection, and with allReaders for a dump.
 func (svc *Service) lockTree(ctx context.Context, weight int64) (done func(), err error) {
 	if err := svc.treeLock.Acquire(ctx, weight); err != nil {
 		return nil, err

@@ -18,10 +18,6 @@ import (
 	"drover/worker/snapshot"
 )
 
-// The code in restore*.go brings a workload back from a checkpoint or a restore point, with its memory or only with its files.
-// It keeps the workload's record and service in step; worker/snapshot reads the data. Start with
-// Restorer.RestoreAs.
-
 // Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
 // aside.
 func (h *Host) Restore(

@@ -34,7 +34,7 @@ type Service struct {
 
 	host    *Host
 	lock    chan struct{} // has an element while somebody changes the workload or its record
-	unsaved atomic.Bool   // see KeepLocked
+	unsaved atomic.Bool   // see keepLocked
 
 	// The life of its trees.
 	endOrders    atomic.Int64          // counts the orders to end its tree
@@ -95,7 +95,7 @@ func (svc *Service) newTree() chan struct{} {
 	return svc.exited
 }
 
-// exitChannel returns a channel that is closed once the exit of the latest tree is recorded. It is nil before NewTree.
+// exitChannel returns a channel that is closed once the exit of the latest tree is recorded. It is nil before newTree.
 func (svc *Service) exitChannel() <-chan struct{} {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()

@@ -14,9 +14,6 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in signals*.go sends signals to the processes of a workload, without hitting a process that has reused a pid. Start
-// with stopProgram.
-
 // When the first process of a pid namespace ends, the kernel kills the others. So the stop signal must reach each
 // program that handles it before then.
 

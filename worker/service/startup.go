@@ -11,10 +11,6 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in startup*.go brings the records of a host's workloads up to date when a worker starts. While no worker ran, trees
-// may have ended, the host may have booted and drover may have been upgraded; and the last worker may have died in the
-// middle of a change. Start with Reconciler.Run; migrate.go converts what earlier releases have stored.
-
 // reconcile converts and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot
 // be determined is only logged, so that it does not keep the worker from serving the others.
 func (h *Host) reconcile(ctx context.Context) error {
@@ -35,7 +31,7 @@ func (svc *Service) reconcileLocked(ctx context.Context) error {
 	svc.afterSoftRebootLocked(ctx)
 	r := svc.checkServiceLocked(ctx)
 	defer svc.supervise()
-	defer func() { _ = svc.handleBootLocked(ctx) }() // before the first heartbeat; AwaitNext retries
+	defer func() { _ = svc.handleBootLocked(ctx) }() // before the first heartbeat; awaitNext retries
 	switch {
 	case r.HasEnded() && r.Uncleared && r.Boot == svc.host.boot: // the last worker died before it had cleaned up
 		svc.cleanUpLocked(ctx, r)

@@ -21,7 +21,7 @@ import (
 )
 
 // This file converts what the workers of earlier releases have stored. A host may come from any release, so no step
-// relies on one in between. migrate runs before anything else reads the records. MigrateRunning does what needs a running
+// relies on one in between. migrate runs before anything else reads the records. migrateRunning does what needs a running
 // tree or an answer of docker.
 //
 // The journal and the other files of the state directory need no conversion: they have only gained entries and fields.

@@ -12,9 +12,6 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in traffic*.go blocks and delays the packets of a host's workloads, and repairs their addresses and firewall rules
-// when another program removes them. Start with Outputs and Repairer.
-
 // barrierOf describes the firewall rules that keep clients away from a program that a cold move has started here, or from
 // a live member of its set, until the move can no longer be rolled back.
 func barrierOf(here *resources.Host, r records.Record) sockets.Barrier {

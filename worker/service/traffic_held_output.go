@@ -180,5 +180,5 @@ func (svc *Service) pauseInputLocked(first bool, taken *points.Taken) (resume fu
 	}, nil
 }
 
-// setStopping sets whether an operator is ending e's tree. Its last packets then go out without a restore point.
+// setStopping sets whether an operator is ending the service's tree. Its last packets then go out without a restore point.
 func (svc *Service) setStopping(stopping bool) { svc.heldOutput.setStopping(stopping) }

@@ -12,10 +12,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in unmanaged*.go finds the services on a host that drover does not manage: systemd units, containers, and other
-// programs that listen on a port. It reads cgroups and /proc, so it also finds programs that no service manager lists.
-// Start with hostSurvey.
-
 // unmanagedProcess is a living process that is neither drover's nor a workload's.
 type unmanagedProcess struct {
 	Pid, Parent int

@@ -25,7 +25,7 @@ func (svc *Service) keepLocked(r records.Record) {
 	})
 }
 
-// saveLocked returns nil once e's record is on the disk. The caller holds the lock.
+// saveLocked returns nil once the service's record is on the disk. The caller holds the lock.
 func (svc *Service) saveLocked() error {
 	if _, is := svc.host.here.Store.Unsaved(svc.Name); !is {
 		return nil
@@ -60,5 +60,5 @@ func (svc *Service) checkStaysDownLocked() error {
 		WithNext("make room in %s on that host, and repeat the command", svc.host.here.Store.Dir())
 }
 
-// isUnsaved reports whether KeepLocked is still trying to save the record.
+// isUnsaved reports whether keepLocked is still trying to save the record.
 func (svc *Service) isUnsaved() bool { return svc.unsaved.Load() }

@@ -1,6 +1,3 @@
-// Package snapshot captures a tree with its files, and restores it: for checkpoints, restore points and drills. The
-// caller holds the workload's lock and ends the tree's hold. Start with capture and Restoration; Manifest and Dir are
-// the stored form.
 package snapshot
 
 import (

@@ -10,7 +10,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// This file tells sockets apart in the records of package bpfiter. NotConnections is a faster proc.Descriptors for
+// This file tells sockets apart in the records of a Reader. NotConnections is a faster proc.Descriptors for
 // servers with many clients.
 
 // Socket has the fields that tell what kind of socket a descriptor has.

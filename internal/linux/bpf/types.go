@@ -10,8 +10,8 @@ import (
 	"github.com/cilium/ebpf/btf"
 )
 
-// The code in types*.go finds the fields of the running kernel's structs in its BTF, for BPF programs that are assembled
-// at run time.
+// The files types*.go find the fields of the running kernel's structs in its BTF, for BPF programs that are assembled at
+// run time.
 
 // KernelTypes looks types up. A lookup that fails returns zero and sets Err, so that a program is assembled in one expression.
 type KernelTypes struct {

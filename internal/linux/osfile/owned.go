@@ -12,11 +12,11 @@ import (
 	"drover/internal/errs"
 )
 
-// The code in owned*.go checks that no other user can have created or can change a path.
+// The files owned*.go check that no other user can have created or can change a path.
 //
-// drover runs as root and trusts keys, records and images because of their location. It therefore checks a directory
-// that anyone could have created, such as one in /tmp, before it reads from it. The checks use owner and mode, which
-// includes an ACL's mask. They cannot detect that a directory was writable by others in the past.
+// drover runs as root and trusts keys, records and images because of their location. It therefore checks a directory that
+// anyone could have created, such as one in /tmp, before it reads from it. The checks use owner and mode, which includes
+// an ACL's mask. They cannot detect that a directory was writable by others in the past.
 
 // writers are the mode bits that let users other than the owner write.
 const writers = 0o022

@@ -2,7 +2,7 @@
 // move, and the containers of a pod move together, as a set. The kubelet creates a replacement pod on the target, with
 // an idle placeholder process in each container, and the restored trees replace those; see package placeholder.
 //
-// This file has what differs from package containers. hooks.go carries what a pod has besides its containers, copies.go
+// This file has what differs from package container. hooks.go carries what a pod has besides its containers, copies.go
 // its claims and versions.go its ConfigMaps and Secrets. connections.go resets or relays its connections, and sessions.go
 // ends those of kubectl exec.
 package pod
@@ -31,7 +31,7 @@ import (
 	"drover/worker/resources"
 )
 
-// Driver returns the driver of the containers of pods. It decorates the driver of package containers.
+// Driver returns the driver of the containers of pods. It decorates the driver of package container.
 func Driver() driver.Driver {
 	d := container.Driver()
 	d.Name = "pod"

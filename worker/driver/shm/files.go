@@ -20,9 +20,9 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// The code in files*.go handles the files that a tree keeps among other programs' in two directories of its host: shared
-// memory in /dev/shm, and a JVM's counters in /tmp. Of finds them. They are copied like a volume into a Staging, which
-// then links them to their final paths.
+// files.go and files_staging.go handle the files that a tree keeps among other programs' in two directories of its host:
+// shared memory in /dev/shm, and a JVM's counters in /tmp. Of finds them. They are copied like a volume into a Staging,
+// which then links them to their final paths.
 
 // Dir is the directory of shm_open(3) and sem_open(3).
 const Dir = "/dev/shm"

@@ -1,6 +1,6 @@
 // Package shm makes a driver carry the shared memory that an adopted tree has in its host's namespaces: System V
-// segments, which the engine dumps and restores (package sysv), and files in /dev/shm or /tmp (package shmfiles). The
-// kernel frees neither when the tree ends, so a ledger lists what drover may remove. Start with Decorate.
+// segments, which the engine dumps and restores (package sysv), and files in /dev/shm or /tmp (files.go). The kernel
+// frees neither when the tree ends, so a ledger lists what drover may remove. Start with Decorate.
 package shm
 
 import (

@@ -11,7 +11,7 @@ import (
 	"drover/worker/driver/pod/kube"
 )
 
-// The code in managers*.go lists the container managers that drover supports. General code gets one with ManagerOf, and imports none of
+// This file lists the container managers that drover supports. General code gets one with ManagerOf, and imports none of
 // them.
 
 // Managers returns the supported managers, whether or not this host has them.

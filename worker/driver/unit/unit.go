@@ -1,4 +1,7 @@
-// Package unit is the driver of the services of systemd.
+// Package unit is the driver of the services of systemd. Package supervisor talks to systemd for it.
+//
+// The files check*.go are the doctor's checks of what ties a tree to its host's system: its unit (check_manager.go), its
+// hardening, and the host's daemons and names that it relies on.
 package unit
 
 import (

@@ -12,7 +12,7 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// The code in configuration*.go finds the files in /etc that configure a program, and reads what they name. It changes nothing.
+// This file finds the files in /etc that configure a program, and reads what they name. It changes nothing.
 
 // Limits of what is read on each host.
 const (

@@ -12,13 +12,6 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The code in access*.go keeps a volume as private on another host as it was. A volume's own permissions move with its files, but
-// it may rely on a directory above it, such as a home with mode 0700, and on what its owners' numbers mean.
-//
-// Describe records both on the source. On the target, ForParent says how to make a missing directory, CheckParents
-// compares who gets through those that exist, and CheckOwners refuses a number that is somebody else's. Only the accounts
-// in /etc/passwd and /etc/group are known; those of a directory service are the same on all hosts.
-
 // IDs is a set of users and groups.
 type IDs struct{ Users, Groups map[int]bool }
 

@@ -15,14 +15,6 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// The code in links*.go makes the paths by which a service reaches its volumes lead there on every host. A data directory is often
-// moved to a larger disk, with a symbolic link left in its place. Without the link, the next start on another host finds
-// nothing there, or the empty database that a package has made.
-//
-// A target does not get a copy of each link. It gets one link for each path that must lead into a volume: if
-// /var/lib/postgresql leads to /srv/pg, and the volume is /srv/pg/17/main, the link is /var/lib/postgresql/17/main. So no
-// more of the target's own files are set aside than the volume stands in for. Start with FindLinks; place.go is for the target.
-
 // LinkClues say which paths a service may use.
 type LinkClues struct {
 	Root  string   // prefix of the usual places; "" except in tests

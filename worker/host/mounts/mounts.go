@@ -1,5 +1,3 @@
-// Package mounts resolves paths to mounts: which file system is at a path, and where in it a file lies, regardless of
-// bind mounts. It reads /proc/PID/mountinfo and changes nothing.
 package mounts
 
 import (

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The code in dpkg*.go reads what dpkg knows of a host's packages and their files. It changes nothing. The formats are those of
-// deb-status(5), deb-md5sums(5) and dpkg(1). A host without dpkg has no packages.
+// The files dpkg*.go read what dpkg knows of a host's packages and their files.  The formats are those of deb-status(5),
+// deb-md5sums(5) and dpkg(1). A host without dpkg has no packages.
 
 const adminDir = "/var/lib/dpkg"
 

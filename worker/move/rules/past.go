@@ -48,7 +48,7 @@ type Held struct {
 
 // Throttled is the journal data for a throttled tree.
 type Throttled struct {
-	Before string `json:"before,omitempty"` // from tree.Throttle.Before
+	Before string `json:"before,omitempty"` // from cgroup.Throttle.Before
 }
 
 // Unknown describes a migration that is found on the host but not in the journal, which was lost or could not be

@@ -1,6 +1,3 @@
-// Package address gives a workload its address on this host, fences it and takes it away. Address is the contract, Of
-// chooses the implementation, and package addresstest holds each to the contract. A Ledger remembers what
-// each address should be like, and a Checker repairs it.
 package address
 
 import (

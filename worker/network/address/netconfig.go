@@ -15,13 +15,6 @@ import (
 	"drover/internal/errs"
 )
 
-// The code in netconfig*.go replaces an address in the files from which ifupdown, systemd-networkd and NetworkManager configure a
-// host. Start with Check and Replace.
-//
-// Only the address itself is rewritten, so comments and layout stay, and the opposite replacement restores a file. The files
-// of all three managers are changed, because a boot may pick a profile that is idle now. A line is changed only if its key
-// is known, and any other mention of the address is refused: it may be a rule that has to change, or one that must not.
-
 // manager is a program that configures links.
 type manager struct {
 	// files lists its configuration.

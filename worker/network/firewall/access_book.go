@@ -22,14 +22,6 @@ import (
 	"drover/worker/resources"
 )
 
-// The code in access*.go keeps who can reach a workload the same on each of its hosts. Package worker/network/firewall reads and compares the
-// firewalls; this one decides what follows from that, and remembers it.
-//
-// The source describes who reaches each port (source.go). The description goes to the target in the inventory of a move, and in
-// every checkpoint and restore point. There the doctor refuses what cannot be kept (findings.go). Before the workload can get a
-// packet, Book.Arrive closes the ports that the target leaves more open. Those closures are stored beside the workload's record,
-// and count as part of the host's firewall when it moves on. Start with Book.
-
 // Book has the closures of a host's workloads. It is safe for concurrent use, and takes no workload's lock. A nil Book, which a
 // drill has, does nothing.
 type Book struct {

@@ -1,9 +1,3 @@
-// Package servers records which servers of its own host each workload connects to, on loopback or at a Unix socket. The
-// doctor keeps such a client and its server together. If they are parted all the same, the client's connections there are
-// refused: another server at the same place would take its writes.
-//
-// The list of a workload is stored beside its record, and goes with it in moves, checkpoints and restore points. Start with
-// Book.Check; decide.go says what is refused, and listeners.go who is at the other end.
 package servers
 
 import (

@@ -13,10 +13,6 @@ import (
 	"drover/internal/wait"
 )
 
-// The code in peers*.go finds out which workloads of a host depend on each other: those that talk over loopback or a bridge of
-// containers, and those that use an address which moves with another. It looks at TCP sockets, at the
-// endpoints that their settings name, and at the connections that were recorded. Start with Finder.
-
 const (
 	// A connection that serves one request is seen only by luck, but leaves a socket in TIME_WAIT for a minute. Where there
 	// are such, Find watches for leastWatch, and up to mostWatch while a port's client is unknown.

@@ -111,7 +111,7 @@ func cutConnections(images string, p CutPolicy) error {
 	return errors.Join(err, image.Cut(images, all), os.WriteFile(filepath.Join(images, cutImage), text, 0o600))
 }
 
-// cutPairs takes out the unix connections with other members of the set, which the target makes anew (package pairs). It
+// cutPairs takes out the unix connections with other members of the set, which the target makes anew (pairs.go). It
 // returns the other connections, and fails if one of them is a unix connection that must not be left behind.
 func cutPairs(images string, all []image.End, p CutPolicy) (others []image.End, err error) {
 	ends, err := readPairs(images)

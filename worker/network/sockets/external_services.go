@@ -10,15 +10,6 @@ import (
 	"drover/internal/model/workload"
 )
 
-// The code in external*.go handles a tree's connections that cannot leave its host: those with services that every host has,
-// those that the host goes on relaying (Readdress), and those that a user has agreed to reset.
-//
-// A dump leaves them as they are, so a rollback loses nothing. Cut takes them out of the images, Resume gives the rebuilt
-// tree sockets that have been reset, and Reset tells the other ends once the move is committed.
-//
-// When the move is done, the source repeats the TCP resets for two seconds in case one was lost, except for a container
-// on a bridge.
-
 // LocalService is a service of the host whose clients connect again by themselves when their connection is reset.
 type LocalService struct {
 	Name    string

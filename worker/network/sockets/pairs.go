@@ -12,15 +12,6 @@ import (
 	"drover/internal/linux/sockopt"
 )
 
-// The code in pairs*.go moves the unix connections between the trees of a set, a group of workloads that move together.
-//
-// CRIU restores a connection only if one dump has both ends. So InspectPairs and PairSight.Ends describe the ends while all
-// trees are frozen, and CRIU dumps each without its peer, with the data that waits in it. On the target, ConnectPairs makes
-// the connections anew, and each restore inherits its ends. Nothing changes on the source, so a rollback loses nothing.
-//
-// Data in a connection that is not accepted yet cannot be read. Order lets the servers accept such connections before
-// they freeze.
-
 // endsImage lists a tree's ends among its images, if it has any. mostRead bounds what is read of it, in bytes.
 const (
 	endsImage = "drover-pairs.img"

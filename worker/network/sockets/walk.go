@@ -1,5 +1,3 @@
-// Package sockets gives the sockets of a rebuilt tree what CRIU leaves out: their segment size, their multicast groups
-// and their multicast options. It works from outside, on duplicates of the tree's descriptors, while the tree is held.
 package sockets
 
 import (

@@ -1,5 +1,3 @@
-// Package pids checks that the pids of a tree without a pid namespace are free on a host, and keeps new processes from
-// taking them.
 package pids
 
 import (
@@ -79,7 +77,7 @@ func (h Host) Taken(wanted []int) map[int]string {
 	return taken
 }
 
-// FitInNamespace reports whether a tree can get the pids in a namespace that package pidns makes.
+// FitInNamespace reports whether a tree can get the pids in a namespace that namespace_start.go makes.
 func (h Host) FitInNamespace(wanted []int) bool {
 	const ofInit = 10 // pids reserved for the threads of the namespace's init
 	return inject.Supported && !slices.ContainsFunc(wanted, func(pid int) bool { return pid > 0 && pid <= ofInit || pid >= h.end })

@@ -7,7 +7,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// The code in memory*.go measures how much memory trees have.
+// This file measures how much memory trees have.
 
 const (
 	// worthAWalk is how many bytes a tree's processes must possibly share through fork before MemoryOf measures the sharing,

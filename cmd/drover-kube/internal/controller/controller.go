@@ -1,9 +1,3 @@
-// Package controller moves the pods that are marked, and marks those that are evicted. It keeps nothing: each step reads the
-// pods and drover's record, asks package decide, and makes one change.
-//
-// Run starts it all. Every instance serves the webhook (webhook.go, certificate.go), and the one with the lease (lease.go)
-// takes the steps: view.go and record.go read, act.go and create.go change, turns.go queues, and doctor.go examines.
-// volumes.go has a hop's part in moving claims, and claims.go the rest.
 package controller
 
 import (

@@ -8,14 +8,6 @@ import (
 	"drover/cmd/drover-kube/internal/pods"
 )
 
-// The code in decide*.go chooses what drover-kube does, from what the pods and drover's record say. It does no I/O, and remembers
-// nothing. Next takes a move one step further, and evict answers an eviction. Package pods defines hop and stopover.
-//
-// Two rules keep one copy. A replacement runs nothing until the record has given it the trees. And neither pod is deleted
-// before the record has said that the other one has them.
-//
-// attempts.go begins and repeats a hop, prepare.go waits for its replacement, and next.go follows its migration.
-
 // View is what is known of one hop of a move. Old is Leaving or Left, and New is Arriving. One of them may be nil.
 type View struct {
 	Now      time.Time

@@ -12,9 +12,9 @@ import (
 	"drover/internal/errs"
 )
 
-// The code in yaml*.go strictly reads the YAML files that people write for commands: definitions, plans of moves and sites'
-// plans. Unlike the library's decoder it keeps every scalar as it was written, names every mistake with its line in the
-// file's own terms, and takes linear time for any file. Start with YAMLReader.Document.
+// YAMLReader strictly reads the YAML files that people write for commands: definitions, plans of moves and sites' plans.
+// Unlike the library's decoder it keeps every scalar as it was written, names every mistake with its line in the file's
+// own terms, and takes linear time for any file. Start with YAMLReader.Document.
 
 // Document reads a text whose only document is a mapping, as Fields does. It reports whether the text is such YAML.
 func (r *YAMLReader) Document(text []byte, what string, known YAMLKeys) (parsed bool) {

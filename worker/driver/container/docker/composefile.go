@@ -19,8 +19,8 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// The code in composefile*.go asks docker compose what a project is made of. `compose config` prints its images and mounts, but not
-// the files that went into them, so those are taken from the files that the command opens.
+// This file asks docker compose what a project is made of. `compose config` prints its images and mounts, but not the
+// files that went into them, so those are taken from the files that the command opens.
 
 // ComposeProject says how compose was called for a project.
 type ComposeProject struct {

@@ -19,9 +19,6 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// The code in check*.go has the checks before a container's move that several managers share. Source inspects a running
-// container; the functions in target.go and volumes.go check whether this host can receive one.
-
 // Inspection collects the Report and the findings of one inspection of a running container.
 type Inspection struct {
 	Findings

@@ -1,17 +1,3 @@
-// Package manager has the types and interfaces by which drover drives container managers, so that a manager still
-// knows a container after drover has moved it. Start with Manager and Container.
-//
-// On the source of a move, the manager is only kept from restarting the container and asked for its Records; drover dumps
-// the process tree itself. On the target, the manager creates the container from the Records, and CRIU restores the tree
-// below the container's monitor process (conmon, or containerd's shim). That state is an Arrival.
-//
-// The subpackages:
-//
-//   - docker, podman and kube implement Manager, and managers finds one by name.
-//   - checks, startguard and containerd have the code that several of them share.
-//   - criushim (podman) and placeholder (docker, kube) get CRIU started below the monitor.
-//   - dockerapi is a client of dockerd, compose asks docker compose, oci unpacks images, and probes answers the kubelet's
-//     probes.
 package manager
 
 import (

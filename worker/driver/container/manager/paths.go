@@ -9,7 +9,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// This file has the paths by which package startguard keeps a container from being started.
+// This file has the paths by which the files startguard*.go keep a container from being started.
 
 const (
 	// docker writes the container's file "hostname" at each start, and fails if it cannot (BuildHostnameFile in

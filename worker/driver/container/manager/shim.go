@@ -19,13 +19,12 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// The code in shim*.go is the program that a container's runtime finds first in its PATH under the name criu: drover
-// itself.
+// This file is the program that a container's runtime finds first in its PATH under the name criu: drover itself.
 //
 // Asked for a dump, it reports success and touches nothing, so that the container's manager exports its records. Asked
-// for a restore, it waits for drover, starts the real CRIU for the workload's keeper process to control, and reports
-// the restored tree to the runtime once the move is committed. Without drover it fails. Only questions about versions
-// and features reach the real CRIU.
+// for a restore, it waits for drover, starts the real CRIU for the workload's keeper process to control, and reports the
+// restored tree to the runtime once the move is committed. Without drover it fails. Only questions about versions and
+// features reach the real CRIU.
 //
 // Main is the program; ShimDir is the worker's side.
 

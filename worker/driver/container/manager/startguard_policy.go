@@ -11,18 +11,6 @@ import (
 	"drover/internal/errs"
 )
 
-// The code in startguard*.go keeps a container from being started on this host while it may run on another one. All of it works
-// by files, so it holds while drover is down, and can be verified without asking a manager.
-//
-//   - policy.go saves the restart policy while that is turned off ("disarmed").
-//   - block.go makes every start fail, by putting a directory where the manager needs a file.
-//   - compose.go renames ("retires") compose files, so that compose cannot create the container again.
-//   - pin.go has the next boot do both, before anything can start the container.
-//   - pin_name.go extends that to a new container of the same name.
-//   - ended.go extends that to the ended containers of a compose project.
-//   - podman_boot.go keeps such a boot from harming podman's other containers.
-//   - verify.go finds out whether somebody has undone any of this.
-
 // PolicyNote is the name of the note that has the restart policy of a disarmed container.
 const PolicyNote = "drover-restart-policy"
 
