@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/linux/sockopt"
+	"drover/engine/sockopt"
 )
 
 // builder makes one socket. After the first error it does nothing.

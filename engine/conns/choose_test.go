@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/linux/bpf"
-	"drover/internal/linux/sockopt"
 	"drover/testenv/testwait"
 )
 

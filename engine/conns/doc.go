@@ -36,7 +36,7 @@
 //
 // # Options
 //
-// A carried socket keeps its owner, and the options that it would keep with CRIU: internal/linux/sockopt lists them. Others are lost
+// A carried socket keeps its owner, and the options that it would keep with CRIU: engine/sockopt lists them. Others are lost
 // either way, such as TCP_WINDOW_CLAMP.
 //
 // The reader does not decode the kernel's fields for options. It groups the sockets whose fields are equal, and calls

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/linux/bpf"
-	"drover/internal/linux/sockopt"
 )
 
 // kernel reads this kernel's sockets and epoll files.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/linux/sockopt"
+	"drover/engine/sockopt"
 	"drover/internal/linux/thread"
 )
 

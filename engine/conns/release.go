@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	"drover/internal/parallel"
 )

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/parallel"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/bpf"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 )
 
 // CRIU makes every unix connection as root, and no call changes SO_PEERCRED afterwards. A process that asks only then would

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 )
 
 // userConnections restores the connections of peersImage.

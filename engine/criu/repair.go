@@ -12,10 +12,10 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/inject"
+	"drover/engine/sockopt"
 	"drover/engine/taskstate"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/sysv"
 )
 

@@ -9,12 +9,12 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/engine/taskstate"
 	"drover/internal/errs"
 	"drover/internal/linux/bpf"
 	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 )
 

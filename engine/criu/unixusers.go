@@ -7,8 +7,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
-	"drover/internal/linux/sockopt"
 )
 
 // A unix socket remembers who has listened or connected, and tells the other end (SO_PEERCRED). CRIU does both as root.

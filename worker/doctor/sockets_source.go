@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/check"

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/sockopt"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	"drover/worker/network"
 )

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine/sockopt"
 	"drover/internal/linux/rawnl"
-	"drover/internal/linux/sockopt"
 	"drover/worker/network"
 )
 

@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"drover/engine/sockopt"
 	"drover/internal/errs"
-	"drover/internal/linux/sockopt"
 )
 
 // endsImage lists a tree's ends among its images, if it has any. mostRead bounds what is read of it, in bytes.

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/sockopt"
 	"drover/internal/errs"
 	"drover/internal/linux/bpf"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/sockopt"
 	"drover/internal/linux/socktab"
 	"drover/worker/network"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/linux/sockopt"
+	"drover/engine/sockopt"
 )
 
 func pairsMust(t *testing.T, err error) {
