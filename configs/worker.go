@@ -49,8 +49,8 @@ type Worker struct {
 // leastOutput is the least that output_limit may be.
 const leastOutput = 1 << 20
 
-// mostNice is the lowest priority there is: setpriority(2).
-const mostNice = 19
+// maxNice is the lowest priority there is: setpriority(2).
+const maxNice = 19
 
 // DefaultWorker returns the default worker configuration.
 func DefaultWorker() Worker {
@@ -120,8 +120,8 @@ func (c Worker) Validate() error {
 	if c.CopyCPU < 0 || c.CopyCPU > 100 {
 		p.add("copy_cpu", "%d is not a part of this host's processors in percent, 0 to 100", c.CopyCPU)
 	}
-	if c.CopyNice < 0 || c.CopyNice > mostNice {
-		p.add("copy_nice", "%d is not a nice value from 0 to %d", c.CopyNice, mostNice)
+	if c.CopyNice < 0 || c.CopyNice > maxNice {
+		p.add("copy_nice", "%d is not a nice value from 0 to %d", c.CopyNice, maxNice)
 	}
 	if c.Watchdog != "" && !filepath.IsAbs(c.Watchdog) {
 		p.add("watchdog", "%q is not an absolute path", c.Watchdog)

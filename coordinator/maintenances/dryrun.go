@@ -9,14 +9,14 @@ import (
 	"drover/coordinator/record"
 )
 
-// mostRehearsed is the number of waves that a dry run rehearses. Each costs a pass over the whole fleet.
-const mostRehearsed = 200
+// maxRehearsed is the number of waves that a dry run rehearses. Each costs a pass over the whole fleet.
+const maxRehearsed = 200
 
 // rehearse adds a forecast to a maintenance whose waves are numbered.
 func (ms *Maintenances) rehearse(ctx context.Context, m api.Maintenance) (api.Maintenance, error) {
 	drains, first := drains(m), 0
 	ms.node.Read(func(s *record.State) {
-		for workloads := 0; first < min(len(drains), mostRehearsed) && workloads < record.MaxPlanItems; first++ {
+		for workloads := 0; first < min(len(drains), maxRehearsed) && workloads < record.MaxPlanItems; first++ {
 			for _, host := range drains[first].Drained() {
 				workloads += len(s.Owned(host))
 			}

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// mostPast bounds what a source is told of past moves.
-	mostPast = 16
+	// maxPast bounds what a source is told of past moves.
+	maxPast = 16
 	// leastWitnesses is how many workloads must have moved between two hosts before their errors count as the hosts'.
 	leastWitnesses = 3
 )
@@ -73,7 +73,7 @@ func latest(s *record.State, chosen func(record.Migration) bool) (moves []record
 
 func timesOf(moves []record.Migration) []workerapi.PastMove {
 	past := []workerapi.PastMove{}
-	for _, m := range moves[:min(len(moves), mostPast)] {
+	for _, m := range moves[:min(len(moves), maxPast)] {
 		past = append(past, workerapi.PastMove{Way: m.Expected.Way, Own: m.Expected.Own, Took: max(0, m.Blackout-m.Expected.Link)})
 	}
 	return past

@@ -29,7 +29,7 @@ func TestASourceHearsOfTheLastMovesOnItsWay(t *testing.T) {
 	put(43, "a", "b", 100, 20, 0) // rolled back
 	put(44, "a", "b", 0, 0, 50)   // by a version that did not say
 	past := pastOf(s, "db", "a", "b")
-	if len(past) != mostPast || past[0].Took != 40*time.Millisecond || past[1].Took != 39*time.Millisecond || past[0].Own != 100*time.Millisecond {
+	if len(past) != maxPast || past[0].Took != 40*time.Millisecond || past[1].Took != 39*time.Millisecond || past[0].Own != 100*time.Millisecond {
 		t.Errorf("%d moves, %+v first", len(past), past[:min(2, len(past))])
 	}
 }

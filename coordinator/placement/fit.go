@@ -155,8 +155,8 @@ func (h *Host) said(code, text string) reason.Reason {
 	return why
 }
 
-// mostExplained is how many hosts WhyNot names.
-const mostExplained = 6
+// maxExplained is how many hosts WhyNot names.
+const maxExplained = 6
 
 // WhyNot explains in one line why hosts cannot take the workload, and reports whether any cause is temporary. With many
 // hosts it names one per kind of reason.
@@ -171,7 +171,7 @@ func (f *Fleet) WhyNot(q Question) (text string, transient bool) {
 			continue
 		}
 		transient = transient || h.transient(fit, &q)
-		if len(f.hosts) <= mostExplained {
+		if len(f.hosts) <= maxExplained {
 			parts = append(parts, h.Name+": "+h.why(fit, &q).Text)
 		} else if count[fit]++; roomiest[fit] == nil || fit == memoryShort && h.Facts.MemoryFree > roomiest[fit].Facts.MemoryFree {
 			roomiest[fit] = h

@@ -15,8 +15,8 @@ const (
 	assumedSpeed = 125e6
 	// leastSample is how much must have gone over a link for its speed to be known, in bytes.
 	leastSample = 64 << 20
-	// mostSamples is how many of the last moves over a link count.
-	mostSamples = 256
+	// maxSamples is how many of the last moves over a link count.
+	maxSamples = 256
 )
 
 // links are the speeds of hosts' links, in bytes of trees' memory a second. Compression and the processors are in them.
@@ -58,7 +58,7 @@ func speeds(byHost map[string][]sample) map[string]float64 {
 		var bytes int64
 		var busy time.Duration
 		var until time.Time
-		for _, s := range samples[max(0, len(samples)-mostSamples):] {
+		for _, s := range samples[max(0, len(samples)-maxSamples):] {
 			bytes += s.bytes
 			if s.from.After(until) {
 				until = s.from

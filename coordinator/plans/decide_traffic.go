@@ -16,8 +16,8 @@ import (
 const (
 	// workAhead is for how long a link should have work: until the next decision, and the doctor's inspection after it.
 	workAhead = 2 * time.Second
-	// mostPerHost bounds the moves of a host's link; so do twice its processors.
-	mostPerHost = 16
+	// maxPerHost bounds the moves of a host's link; so do twice its processors.
+	maxPerHost = 16
 	// settlesWithin is how long after its verdict a move is expected to give memory back. One that hangs is not.
 	settlesWithin = 30 * time.Second
 )
@@ -138,7 +138,7 @@ func (d *decision) full(h *placement.Host, l sharedLink, limit int, speed float6
 	return l.copies >= mostCopies(h) || float64(l.left) >= speed*workAhead.Seconds()
 }
 
-func mostCopies(h *placement.Host) int { return max(defaultPerHost, min(2*h.Facts.CPUs, mostPerHost)) }
+func mostCopies(h *placement.Host) int { return max(defaultPerHost, min(2*h.Facts.CPUs, maxPerHost)) }
 
 // planFull says which limit keeps the plan from beginning any move; it has no code if none does.
 func (d *decision) planFull() reason.Reason {

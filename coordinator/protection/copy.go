@@ -49,7 +49,7 @@ func (pr *Protector) BeforeMove(m record.Migration) moves.Prelude {
 		ctx, cancel := context.WithTimeout(ctx, time.Until(m.Deadline)/2)
 		defer cancel()
 		var err error
-		for range mostFailures { // a newer point may just have replaced the chosen one
+		for range maxFailures { // a newer point may just have replaced the chosen one
 			if err = pr.copyNewest(ctx, w, m.Target, deputy); err == nil {
 				return
 			}

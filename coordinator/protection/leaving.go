@@ -9,11 +9,11 @@ import (
 	"drover/internal/model/reason"
 )
 
-// A drain stops waiting for a workload's points after mostFailures failed transfers, or when nothing has been under way
+// A drain stops waiting for a workload's points after maxFailures failed transfers, or when nothing has been under way
 // for idleAtMost. The leader still tries to move them.
 const (
-	mostFailures = 3
-	idleAtMost   = 2 * time.Minute
+	maxFailures = 3
+	idleAtMost  = 2 * time.Minute
 )
 
 // departure tracks the transfer of a workload's points away from a cordoned host.
@@ -26,7 +26,7 @@ type departure struct {
 // stuck says why nobody should wait for the points any longer, or "".
 func (d departure) stuck(now time.Time) string {
 	switch {
-	case d.failures >= mostFailures:
+	case d.failures >= maxFailures:
 		return d.why
 	case now.Sub(d.busy) > idleAtMost:
 		return "its host has taken no order to send its points elsewhere"

@@ -23,7 +23,7 @@ import (
 const (
 	listWithin         = 2 * time.Minute
 	optionalListWithin = 10 * time.Second // for a list that the answer can do without
-	mostTried          = 3                // hosts that fail to reach a target, before it counts as unreachable
+	maxTried           = 3                // hosts that fail to reach a target, before it counts as unreachable
 )
 
 // Archive is a leader's access to off-site points and to the files of points.
@@ -145,7 +145,7 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 			}
 			failed = errs.Wrap(failed, "host %s cannot list %s", host, target)
 		}
-		if err = cmp.Or(err, failed); tried == mostTried || ctx.Err() != nil {
+		if err = cmp.Or(err, failed); tried == maxTried || ctx.Err() != nil {
 			break
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// mostCopies bounds the attempts of one recovery.
-const mostCopies = 6
+// maxCopies bounds the attempts of one recovery.
+const maxCopies = 6
 
 // Recover gives a lost workload to a host that stores one of its restore points, and restores it there. If the restore
 // fails, the previous owner gets it back. A host that meets damage lists its copy as damaged, so the next attempt takes
@@ -24,7 +24,7 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 	}
 	defer done()
 	var with []string
-	for range mostCopies {
+	for range maxCopies {
 		if out, err = rc.recoverOrStart(ctx, name, o); err == nil {
 			with = append(with, out.With...)
 			if err = rc.awaitMemory(ctx, out.Workload); workerapi.DamageIn(err) != "" {

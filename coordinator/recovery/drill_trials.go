@@ -28,8 +28,8 @@ const (
 	untriedFor = time.Minute
 	// reportWithin is how long the leader prefers what a trial has returned to what the host's heartbeats say.
 	reportWithin = 5 * time.Second
-	// mostTries is how many orders in a row may end without a result before that is reported.
-	mostTries = 6
+	// maxTries is how many orders in a row may end without a result before that is reported.
+	maxTries = 6
 )
 
 // keptOn names a workload's points on one host.
@@ -80,7 +80,7 @@ func (ds *Drills) trialOn(host string, kept workerapi.KeptPoints) workerapi.Tria
 	if last.err != nil {
 		t.Due = t.Due && ago >= min(trialTick<<min(last.tries-1, 10), untriedFor)
 	}
-	if last.tries >= mostTries && t.State == workerapi.TrialNone {
+	if last.tries >= maxTries && t.State == workerapi.TrialNone {
 		t.Error, t.Next = last.err.Error(), errs.NextOf(last.err)
 	}
 	return t

@@ -27,7 +27,7 @@ func TestAnUntriedPointIsReportedIfItWaitsLongOrCannotBeTried(t *testing.T) {
 			t.Errorf("%+v is reported as %q", trial, got)
 		}
 	}
-	for range mostTries {
+	for range maxTries {
 		ds.orders.note(keptOn{"beta", "web"}, workerapi.Trial{}, errors.New("there is no room"))
 	}
 	if got := codeOf(waits); got != reason.PointUntried {

@@ -2,8 +2,8 @@
 
 package calls
 
-// mostFollowed is how many instructions are followed, on all paths together. Wrappers of system calls have a few dozen.
-const mostFollowed = 256
+// maxFollowed is how many instructions are followed, on all paths together. Wrappers of system calls have a few dozen.
+const maxFollowed = 256
 
 // ignoresFourth reports whether the code from an address on is sure not to read the present value of the register that
 // holds a system call's fourth argument. It is true of the wrappers in glibc, musl and Go, but not of an inlined loop
@@ -18,7 +18,7 @@ func ignoresFourth(from uint64, memory func(uint64, []byte) int) bool {
 		if open = open[:len(open)-1]; seen[at] {
 			continue
 		}
-		if seen[at] = true; len(seen) > mostFollowed {
+		if seen[at] = true; len(seen) > maxFollowed {
 			return false
 		}
 		if at < start || at+longest > start+uint64(len(code)) {

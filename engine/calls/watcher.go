@@ -16,8 +16,8 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// mostThreads is how many stopped threads of a host a Watcher knows the timeouts of.
-const mostThreads = 1 << 15
+// maxThreads is how many stopped threads of a host a Watcher knows the timeouts of.
+const maxThreads = 1 << 15
 
 // Watcher notes the timeouts that are cancelled because a thread is being stopped or frozen, anywhere on the host. It
 // needs a kernel with BTF, and permission to load BPF programs.
@@ -79,7 +79,7 @@ func (w *Watcher) start() (err error) {
 
 // newMap returns a map with an entry of that size for each thread.
 func (w *Watcher) newMap(size uint32) (*ebpf.Map, error) {
-	m, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.LRUHash, KeySize: 8, ValueSize: size, MaxEntries: mostThreads})
+	m, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.LRUHash, KeySize: 8, ValueSize: size, MaxEntries: maxThreads})
 	if err == nil {
 		w.owned = append(w.owned, m)
 	}

@@ -53,7 +53,7 @@ func (s *Stash) Install(table, pid int, p Process) error {
 		return err
 	}
 	t := s.list.Tables[table]
-	in := installation{process: p, size: min(mostRights, t.Spare-reserved)}
+	in := installation{process: p, size: min(maxRights, t.Spare-reserved)}
 	if in.size <= 0 {
 		return errors.New("it has no descriptor to spare")
 	}
@@ -111,8 +111,8 @@ func Give(p Process, fd, number int) error {
 	return in.run(nil, nil)
 }
 
-// mostRights is how many descriptors one message can pass (SCM_MAX_FD).
-const mostRights = 253
+// maxRights is how many descriptors one message can pass (SCM_MAX_FD).
+const maxRights = 253
 
 // installation gives descriptors to a process in batches. The process receives them under any free numbers, and then moves
 // each to its own.
@@ -155,7 +155,7 @@ type message struct {
 	base, length                                           uint64 // struct iovec
 	payload                                                uint64
 	head                                                   unix.Cmsghdr
-	fds                                                    [mostRights + 1]int32
+	fds                                                    [maxRights + 1]int32
 }
 
 // send passes the batch to the process.

@@ -86,10 +86,10 @@ func readTail(path string) string {
 	return b.String()
 }
 
-// mostErrors is how many errors of a log a message quotes. The first says what failed, and the others add context.
-const mostErrors = 3
+// maxErrors is how many errors of a log a message quotes. The first says what failed, and the others add context.
+const maxErrors = 3
 
-// lastErrors returns the log's last errors, at most mostErrors, without CRIU's time stamps and source locations. It
+// lastErrors returns the log's last errors, at most maxErrors, without CRIU's time stamps and source locations. It
 // skips those that only follow from an earlier error.
 func lastErrors(log string) string {
 	var last []string
@@ -105,7 +105,7 @@ func lastErrors(log string) string {
 			last = append(last, text)
 		}
 	}
-	return strings.Join(last[max(0, len(last)-mostErrors):], "; ")
+	return strings.Join(last[max(0, len(last)-maxErrors):], "; ")
 }
 
 // isConsequence reports whether an error line only repeats that something failed earlier.

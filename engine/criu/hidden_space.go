@@ -44,7 +44,7 @@ const (
 	pageIsZero    = 1 << 5
 	pageIsGuard   = 1 << 8
 
-	mostRegions    = 1 << 15 // CRIU's PAGE_REGIONS_MAX_NR
+	maxRegions     = 1 << 15 // CRIU's PAGE_REGIONS_MAX_NR
 	regionsPerScan = 1 << 12
 )
 
@@ -131,7 +131,7 @@ func mayTell(category uint64) error {
 // guard pages.
 func (a scanArg) forDump() bool {
 	return a.size == uint64(unsafe.Sizeof(a)) && a.inverted == pageIsZero|pageIsFile && a.mask == a.inverted &&
-		a.anyOf == pageIsPresent|pageIsSwapped && a.vecLen > 0 && a.vecLen <= mostRegions
+		a.anyOf == pageIsPresent|pageIsSwapped && a.vecLen > 0 && a.vecLen <= maxRegions
 }
 
 var regionBuffers = sync.Pool{New: func() any { return new([regionsPerScan]scanRegion) }}

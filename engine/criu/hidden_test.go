@@ -179,7 +179,7 @@ func TestAProcessOfManyMappingsIsAskedAboutOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, capacity := range []uint64{mostRegions, 1} { // for regions in an answer
+	for _, capacity := range []uint64{maxRegions, 1} { // for regions in an answer
 		a := asker{pagemap: pagemap, capacity: capacity, hiddenMemory: &hiddenMemory{spaces: map[int]*hiddenSpace{}}}
 		a.hiddenMemory.members = sync.OnceValue(func() []member { return membersToHide(engine.Tree{Pid: os.Getpid()}) })
 		for line := range strings.Lines(string(maps)) {

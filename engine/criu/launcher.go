@@ -47,8 +47,8 @@ type Placeholder struct {
 }
 
 const (
-	// mostLaunchFiles is the kernel's SCM_MAX_FD.
-	mostLaunchFiles = 253
+	// maxLaunchFiles is the kernel's SCM_MAX_FD.
+	maxLaunchFiles = 253
 	// launchTime is how long a launcher may take to start CRIU.
 	launchTime = 20 * time.Second
 )
@@ -228,7 +228,7 @@ func sendLaunch(c *net.UnixConn, v any, files ...*os.File) error {
 }
 
 func receiveLaunch(c *net.UnixConn, v any) (files []*os.File, err error) {
-	p, err := osfile.ReceiveFDs(c, make([]byte, maxMessage), mostLaunchFiles)
+	p, err := osfile.ReceiveFDs(c, make([]byte, maxMessage), maxLaunchFiles)
 	if err != nil {
 		return nil, err
 	}

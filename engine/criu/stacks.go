@@ -21,12 +21,12 @@ const stacksEvery = 5 * time.Second
 
 // watch looks at CRIU, the injectors, the tree and this process at intervals, until ctx ends.
 func (s *stacks) watch(ctx context.Context, criu int, cgroup string) {
-	const mostBytes = 64 << 10
+	const maxBytes = 64 << 10
 	for wait.Sleep(ctx, stacksEvery) {
 		pids := slices.Concat([]int{criu}, proc.Children(os.Getpid()), proc.InCgroup(cgroup))
 		slices.Sort(pids)
-		own := make([]byte, mostBytes)
-		if text := fmt.Sprintf("%.*s\n%s", mostBytes, proc.Stacks(slices.Compact(pids)), own[:runtime.Stack(own, true)]); ctx.Err() == nil {
+		own := make([]byte, maxBytes)
+		if text := fmt.Sprintf("%.*s\n%s", maxBytes, proc.Stacks(slices.Compact(pids)), own[:runtime.Stack(own, true)]); ctx.Err() == nil {
 			s.last.Store(&text)
 		}
 	}

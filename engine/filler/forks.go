@@ -15,9 +15,9 @@ import (
 	"drover/internal/parallel"
 )
 
-// mostShared limits the bytes that parents get ahead of the release, for their forks to share. An eager Filler has no limit,
+// maxShared limits the bytes that parents get ahead of the release, for their forks to share. An eager Filler has no limit,
 // because it fills everything before the release.
-const mostShared = 32 << 20
+const maxShared = 32 << 20
 
 // acceptCloner starts to serve the injector that clones plain forks. It refuses a second one.
 func (f *Filler) acceptCloner(socket *os.File) bool {
@@ -72,7 +72,7 @@ func (s *sharing) serve() error {
 
 // choose finds the offered pages that a fork and its parent get from the same place in the Memory.
 func (s *sharing) choose(offer tasks.ForkPages) error {
-	room := uint64(mostShared)
+	room := uint64(maxShared)
 	if s.f.config.Eager {
 		room = math.MaxUint64
 	}

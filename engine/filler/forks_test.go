@@ -16,11 +16,11 @@ type listedRuns map[uint64][]Run
 func (m listedRuns) Runs(pid, _, _ uint64) iter.Seq[Run] { return slices.Values(m[pid]) }
 
 func TestForksShareEqualPagesUpToALimit(t *testing.T) {
-	const size = 2 * mostShared
+	const size = 2 * maxShared
 	store := make([]byte, size+pageSize)
 	changed := []Run{{Data: store[size:]}, {Addr: pageSize, Data: store[pageSize:size]}}
 	memory := listedRuns{1: {{Data: store[:size]}}, 2: {{Data: store[:size]}}, 3: changed, 4: {{Data: store[pageSize:]}}}
-	for eager, end := range map[bool]uint64{false: mostShared, true: size} {
+	for eager, end := range map[bool]uint64{false: maxShared, true: size} {
 		s := &sharing{f: &Filler{memory: memory, config: Config{Eager: eager}}, spaces: map[int]*space{}}
 		for pid := range memory {
 			s.spaces[int(pid)] = newSpace(pid, wants{{{end: size}}})

@@ -90,7 +90,7 @@ func (x Index) within(pid, from, to uint64) iter.Seq[Extent] {
 const (
 	indexMagic = 0x64726f7665723031 // "drover01"
 	keyMagic   = 0x64726f766572306b // "drover0k"
-	mostExtent = 1 << 28            // per process: 1 TiB of single pages
+	maxExtent  = 1 << 28            // per process: 1 TiB of single pages
 )
 
 // WriteIndex encodes an index at f's current position.
@@ -232,7 +232,7 @@ func readIndex(br *bufio.Reader, size uint64) (Index, error) {
 			return x, nil
 		}
 		n, err2 := word()
-		if err = errors.Join(err, err2); err != nil || n > mostExtent || x[pid] != nil {
+		if err = errors.Join(err, err2); err != nil || n > maxExtent || x[pid] != nil {
 			return nil, errors.Join(fmt.Errorf("%d extents of process %d", n, pid), err)
 		}
 		all, above := make([]Extent, 0, min(n, size/pageSize)), uint64(0)

@@ -18,8 +18,8 @@ func (w want) part(addr, end uint64) want {
 // in short, non-empty lists to keep insertion cheap.
 type wants [][]want
 
-// mostListed is the length at which a list is split.
-const mostListed = 128
+// maxListed is the length at which a list is split.
+const maxListed = 128
 
 // first finds the first want that ends beyond addr. list is len(w) if there is none.
 func (w wants) first(addr uint64) (list, i int) {
@@ -76,7 +76,7 @@ func (w *wants) set(list int, to []want) {
 	switch n := len(to); {
 	case n == 0:
 		*w = slices.Delete(*w, list, list+1)
-	case n >= mostListed:
+	case n >= maxListed:
 		*w = slices.Replace(*w, list, list+1, to[:n/2], slices.Clone(to[n/2:]))
 	default:
 		(*w)[list] = to
@@ -97,7 +97,7 @@ func (w *wants) cut(addr, end uint64) (out []want) {
 // all returns a copy in one list.
 func (w wants) all() []want { return slices.Concat(w...) }
 
-func (w wants) clone() wants { return slices.Collect(slices.Chunk(w.all(), mostListed/2)) }
+func (w wants) clone() wants { return slices.Collect(slices.Chunk(w.all(), maxListed/2)) }
 
 // move applies an mremap of [addr, addr+n) to the address to. It drops the ranges that were at the destination.
 func (w *wants) move(addr, to, n uint64) {

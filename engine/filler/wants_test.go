@@ -8,7 +8,7 @@ import (
 )
 
 func TestWantsAgreeWithAListOfPages(t *testing.T) {
-	const pages = 40 * mostListed
+	const pages = 40 * maxListed
 	draw := rand.New(rand.NewPCG(1, 2))
 	var w wants
 	model := map[uint64]uint64{} // by address: where the page was
@@ -36,7 +36,7 @@ func TestWantsAgreeWithAListOfPages(t *testing.T) {
 			cut(addr, n)
 			continue
 		}
-		n *= 4 * mostListed
+		n *= 4 * maxListed
 		w.move(addr, to, n)
 		moved := cut(addr, n)
 		cut(to, n)

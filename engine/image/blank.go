@@ -16,7 +16,7 @@ const BlankKey = "drover-blank"
 const (
 	blankImage = "drover-blank.img"
 	magicBlank = 0x6b6e6c62
-	mostBlank  = 1 << 40
+	maxBlank   = 1 << 40
 )
 
 // Blank rewrites the images so that the chosen files, open or mapped, are all restored as one read-only file in memory.
@@ -93,7 +93,7 @@ func dropRemaps(dir string, ids map[uint64]func([]byte) []byte) error {
 func FillBlank(dir string, blank *os.File) error {
 	return eachRecordIfAny(dir, blankImage, magicBlank, func(b []byte) error {
 		f, ok := parse(b)
-		if !ok || f.number(1) > mostBlank {
+		if !ok || f.number(1) > maxBlank {
 			return bad(blankImage, "its entry cannot be read")
 		}
 		_, err := blank.WriteAt([]byte(f.text(2)), 0)

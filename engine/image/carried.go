@@ -17,7 +17,7 @@ const CarriedImage = "drover-carried.img"
 
 const (
 	magicCarried = 0x72726163
-	mostCarried  = 1 << 28 // bytes: about two million connections
+	maxCarried   = 1 << 28 // bytes: about two million connections
 	// firstCarriedID plus its inode is the End.ID of a carried connection. CRIU's ids have 32 bits.
 	firstCarriedID = 1 << 32
 )
@@ -163,13 +163,13 @@ func ReadCarried(dir string) (c Carried, err error) {
 	if !exists(dir, CarriedImage) {
 		return c, nil
 	}
-	err = eachRecordOf(dir, CarriedImage, magicCarried, mostCarried, c.decode)
+	err = eachRecordOf(dir, CarriedImage, magicCarried, maxCarried, c.decode)
 	return c, err
 }
 
 // DecodeCarried reads what Encode has returned.
 func DecodeCarried(r io.Reader) (c Carried, err error) {
-	err = decode(bufio.NewReader(r), CarriedImage, magicCarried, mostCarried, c.decode)
+	err = decode(bufio.NewReader(r), CarriedImage, magicCarried, maxCarried, c.decode)
 	return c, err
 }
 

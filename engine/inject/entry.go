@@ -15,8 +15,8 @@ import (
 	"drover/internal/wait"
 )
 
-// mostCode is how much of a mapping is searched for an instruction, in bytes.
-const mostCode = 4 << 20
+// maxCode is how much of a mapping is searched for an instruction, in bytes.
+const maxCode = 4 << 20
 
 // findEntry returns the address of a system call instruction in the process, preferably in its vdso. It retries
 // briefly, because a process has no code for a moment during execve.
@@ -81,7 +81,7 @@ func entryNow(pid int) (uint64, error) {
 type code struct{ start, end uint64 }
 
 func (c code) entry(mem io.ReaderAt) (uint64, bool) {
-	b := make([]byte, min(c.end-c.start, mostCode))
+	b := make([]byte, min(c.end-c.start, maxCode))
 	n, _ := mem.ReadAt(b, int64(c.start)) // a partial read is enough
 	i := indexEntry(b[:n])
 	return c.start + uint64(max(i, 0)), i >= 0

@@ -98,12 +98,12 @@ func stopPending(status proc.Fields) bool {
 // signalWithin is how long a thread may take to stop for a pending signal. It runs on if the kernel drops the signal.
 const signalWithin = 100 * time.Millisecond
 
-// mostSignals bounds the signals that a thread takes at once, in case they keep coming.
-const mostSignals = 64
+// maxSignals bounds the signals that a thread takes at once, in case they keep coming.
+const maxSignals = 64
 
 // takeSignals lets the thread take its pending signals, and stops it before it runs a handler.
 func (t *thread) takeSignals() error {
-	for range mostSignals {
+	for range maxSignals {
 		if t.halted || deliverable(proc.Status(t.tid)) == 0 {
 			break
 		}

@@ -31,14 +31,14 @@ func inRealTime(f func()) {
 	f()
 }
 
-// mostPasses bounds the wait of scheduleOthers for a thread that stays busy.
-const mostPasses = 100
+// maxPasses bounds the wait of scheduleOthers for a thread that stays busy.
+const maxPasses = 100
 
 // scheduleOthers gives a policy to all threads of this process but self. A thread that is being started has inherited
 // the old policy and is not listed yet. So it lists the threads again until each has been seen asleep since its change.
 func scheduleOthers(self int, to *unix.SchedAttr) {
 	pid, slept := os.Getpid(), map[int]bool{self: true}
-	for range mostPasses {
+	for range maxPasses {
 		tids, _ := proc.Threads(pid) // it is this process
 		tids = slices.DeleteFunc(tids, func(tid int) bool { return slept[tid] })
 		if len(tids) == 0 {

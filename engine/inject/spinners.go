@@ -16,8 +16,8 @@ import (
 // hurry has given the same priority.
 
 const (
-	// mostCPUs bounds the number of spinners, whose ids must fit below the tree's in a new pid namespace.
-	mostCPUs = 128
+	// maxCPUs bounds the number of spinners, whose ids must fit below the tree's in a new pid namespace.
+	maxCPUs = 128
 	// A spinner is awaited for startWithin when it is new, and for arriveWithin in each round.
 	startWithin, arriveWithin = 50 * time.Millisecond, 3 * time.Millisecond
 	// spinAtMost ends a round in which the clone waits for a program that has lost its CPU.
@@ -38,7 +38,7 @@ type spinners struct {
 func startSpinners() *spinners {
 	s := &spinners{round: 1}
 	var allowed unix.CPUSet
-	if unix.SchedGetaffinity(0, &allowed) != nil || allowed.Count() > mostCPUs {
+	if unix.SchedGetaffinity(0, &allowed) != nil || allowed.Count() > maxCPUs {
 		return s
 	}
 	s.seen = make([]uint32, allowed.Count())
@@ -89,7 +89,7 @@ func (s *spinners) close() { s.announce(closedRound) }
 
 func (s *spinners) announce(round uint32) {
 	atomic.StoreUint32(&s.round, round)
-	_, _, _ = unix.RawSyscall(unix.SYS_FUTEX, uintptr(unsafe.Pointer(&s.round)), futexWake, mostCPUs)
+	_, _, _ = unix.RawSyscall(unix.SYS_FUTEX, uintptr(unsafe.Pointer(&s.round)), futexWake, maxCPUs)
 }
 
 // run is the life of a spinner. To Go's scheduler all of it is one system call, because a real-time thread must never

@@ -31,8 +31,8 @@ func allEqual(fields []field, a, b bpf.Record) bool {
 	return !slices.ContainsFunc(fields, func(f field) bool { return f.Of(a) != f.Of(b) })
 }
 
-// A pid is read in up to mostLevels namespaces, and credentials with up to mostGroups supplementary groups.
-const mostLevels, mostGroups = 8, 32
+// A pid is read in up to maxLevels namespaces, and credentials with up to maxGroups supplementary groups.
+const maxLevels, maxGroups = 8, 32
 
 // threadFields are read for each thread.
 type threadFields struct {
@@ -81,7 +81,7 @@ func newThreadFields(l *bpf.Layout, task *bpf.Object) *threadFields {
 		shared: all(task, t, "mm", "files", "fs", "sighand"),
 
 		level: pid.Field("pid", "level"), frozen: task.Field(t, "frozen"), jobs: task.Field(t, "jobctl"), ended: task.Field(t, "exit_state"),
-		pids: pid.Array("pid", "numbers", 4*mostLevels, 4), children: task.Field(t, "children.next"), childrenAt: l.Offset(t, "children"),
+		pids: pid.Array("pid", "numbers", 4*maxLevels, 4), children: task.Field(t, "children.next"), childrenAt: l.Offset(t, "children"),
 
 		name: task.Array(t, "comm", 2, 8), clearTid: task.Field(t, "clear_child_tid"), robustList: task.Field(t, "robust_list", "futex.robust_list"),
 		death: task.Field(t, "pdeath_signal"), stack: all(task, t, "sas_ss_sp", "sas_ss_flags", "sas_ss_size"),
@@ -91,7 +91,7 @@ func newThreadFields(l *bpf.Layout, task *bpf.Object) *threadFields {
 		credentials: task.Field(t, "real_cred"), userLevel: cred.Follow("cred", "user_ns").Field("user_namespace", "level"),
 		ids:          all(cred, "cred", "uid", "euid", "suid", "fsuid", "gid", "egid", "sgid", "fsgid", "securebits"),
 		capabilities: slices.Concat(capabilitySets(cred)...),
-		groupList:    cred.Field("cred", "group_info"), groupCount: groups.Field("group_info", "ngroups"), groups: groups.Array("group_info", "gid", mostGroups, 4),
+		groupList:    cred.Field("cred", "group_info"), groupCount: groups.Field("group_info", "ngroups"), groups: groups.Array("group_info", "gid", maxGroups, 4),
 	}
 }
 

@@ -43,7 +43,7 @@ func (k *kernel) readThreads(pid int) (all []thread, err error) {
 
 // idAt returns a thread's id in the pid namespace of a level, or 0.
 func (k *kernel) idAt(r bpf.Record, level uint64) int {
-	if level >= mostLevels {
+	if level >= maxLevels {
 		return 0
 	}
 	return int(k.thread.pids[4*level].Of(r))
@@ -83,11 +83,11 @@ func (k *kernel) plainThread(t, leader, first thread) (image.Thread, cause) {
 	}
 	count := f.groupCount.Of(r)
 	sameGroups := f.groupList.Of(r) == f.groupList.Of(first.record) ||
-		count <= mostGroups && count == f.groupCount.Of(first.record) && allEqual(f.groups[:count], r, first.record)
+		count <= maxGroups && count == f.groupCount.Of(first.record) && allEqual(f.groups[:count], r, first.record)
 	if sameGroups && allEqual(f.ids, r, first.record) && allEqual(f.capabilities, r, first.record) {
 		return described, ""
 	}
-	if count > mostGroups || f.userLevel.Of(r) != 0 { // the images have the ids of the thread's user namespace
+	if count > maxGroups || f.userLevel.Of(r) != 0 { // the images have the ids of the thread's user namespace
 		return described, otherState
 	}
 	described.Credentials = k.credentialsOf(r)
@@ -128,7 +128,7 @@ func (k *kernel) credentialsOf(r bpf.Record) *image.Credentials {
 		Groups:      image.IDs{Real: id(4), Effective: id(5), Saved: id(6), Files: id(7)},
 		Inheritable: set(0), Permitted: set(1), Effective: set(2), Bounding: set(3), Ambient: set(4), SecureBits: id(8),
 	}
-	for _, group := range f.groups[:min(mostGroups, f.groupCount.Of(r))] {
+	for _, group := range f.groups[:min(maxGroups, f.groupCount.Of(r))] {
 		c.Others = append(c.Others, uint32(group.Of(r)))
 	}
 	return c

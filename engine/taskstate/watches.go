@@ -29,8 +29,8 @@ type FileWatch struct {
 // inode identifies a file as stat(2) does.
 type inode struct{ device, number uint64 }
 
-// mostNames limits how many directory entries the search for watched files visits.
-const mostNames = 200_000
+// maxNames limits how many directory entries the search for watched files visits.
+const maxNames = 200_000
 
 // OnOverlays returns the watches of the processes on the overlays that root has mounted, the longest path first.
 func OnOverlays(root int, pids []int) (all []FileWatch) {
@@ -42,7 +42,7 @@ func OnOverlays(root int, pids []int) (all []FileWatch) {
 		return nil
 	}
 	overlays := overlaysOf(root)
-	s := search{root: proc.Path(root, "root"), wanted: map[inode]int{}, left: mostNames}
+	s := search{root: proc.Path(root, "root"), wanted: map[inode]int{}, left: maxNames}
 	for id, pid := range wanted {
 		if slices.ContainsFunc(overlays, func(m *mountinfo.Info) bool { return deviceOf(m) == id.device }) {
 			s.wanted[id] = pid

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	mostSpaces = 1 << 15
-	// mostEvents limits the different events that the kernel keeps for all address spaces, and those that a MMWatch keeps.
-	mostEvents = 1 << 16
-	perBatch   = 1 << 10
+	maxSpaces = 1 << 15
+	// maxEvents limits the different events that the kernel keeps for all address spaces, and those that a MMWatch keeps.
+	maxEvents = 1 << 16
+	perBatch  = 1 << 10
 	// attachLimit bounds the wait for a grace period, which a pid namespace that cannot end holds up.
 	attachLimit = 10 * time.Second
 )
@@ -92,9 +92,9 @@ func (l *listener) prepare() (err error) {
 		return err
 	}
 	for into, spec := range map[**ebpf.Map]*ebpf.MapSpec{
-		&l.watched: {KeySize: 8, ValueSize: 24, MaxEntries: mostSpaces},
+		&l.watched: {KeySize: 8, ValueSize: 24, MaxEntries: maxSpaces},
 		&l.windows: {KeySize: 8, ValueSize: 8, MaxEntries: 1 << 10},
-		&l.events:  {KeySize: 32, ValueSize: 8, MaxEntries: mostEvents},
+		&l.events:  {KeySize: 32, ValueSize: 8, MaxEntries: maxEvents},
 	} {
 		spec.Type, spec.Flags = ebpf.Hash, unix.BPF_F_NO_PREALLOC
 		if *into, err = ebpf.NewMap(spec); err != nil {

@@ -128,7 +128,7 @@ func (w *MMWatch) collect(take bool) (ranges []image.Range, complete bool) {
 
 // noteLocked adds a range that a program has noted.
 func (w *MMWatch) noteLocked(start, length uint64) {
-	if len(w.ranges) == mostEvents {
+	if len(w.ranges) == maxEvents {
 		w.overflowed = true
 		return
 	}

@@ -50,12 +50,12 @@ type flight struct {
 	due   time.Time
 }
 
-// mostInFlight bounds memory: 10 Gbit/s with 100 ms of delay in batches is 2,000 flights, 1 Gbit/s with 40 ms in single frames
+// maxInFlight bounds memory: 10 Gbit/s with 100 ms of delay in batches is 2,000 flights, 1 Gbit/s with 40 ms in single frames
 // is 3,300.
-const mostInFlight = 4096
+const maxInFlight = 4096
 
 func (r *relay) start(from, to tap) {
-	flights := make(chan flight, mostInFlight)
+	flights := make(chan flight, maxInFlight)
 	r.ended.Go(func() { r.receive(from, flights) })
 	r.ended.Go(func() { deliver(flights, to) })
 }

@@ -20,9 +20,9 @@ const name = "w"
 
 // bounds of a schedule
 const (
-	mostChaos = 400  // steps while things go wrong
-	mostCalm  = 4000 // steps until all must have ended
-	tick      = 500 * time.Millisecond
+	maxChaos = 400  // steps while things go wrong
+	maxCalm  = 4000 // steps until all must have ended
+	tick     = 500 * time.Millisecond
 )
 
 var begin = time.Unix(1_000_000_000, 0).UTC()
@@ -109,14 +109,14 @@ func (w *world) run() error {
 	if w.profile(); !w.services || w.cold || w.draw(2) == 1 {
 		w.admit()
 	}
-	for range 1 + w.draw(mostChaos) {
+	for range 1 + w.draw(maxChaos) {
 		if w.check.broken != nil {
 			return w.check.broken
 		}
 		w.chaos()
 	}
 	w.inject.fixAll()
-	for range mostCalm {
+	for range maxCalm {
 		if w.check.broken != nil || w.check.settled() {
 			break
 		}

@@ -21,8 +21,8 @@ import (
 // coordinatorNames are the coordinators' hosts; a cluster has one, three or five.
 var coordinatorNames = []string{"ceres", "pallas", "vesta", "juno", "astraea"}
 
-// mostWorkers keeps the hosts' addresses below 10.77.0.50, where those of workloads begin in the examples.
-const mostWorkers = 30
+// maxWorkers keeps the hosts' addresses below 10.77.0.50, where those of workloads begin in the examples.
+const maxWorkers = 30
 
 // lab is what `testbed cluster` is asked for.
 type lab struct {
@@ -72,8 +72,8 @@ func (l lab) check() error {
 	if !slices.Contains([]int{1, 3, 5}, l.coordinators) {
 		return errs.New(errs.Invalid, "--coordinators %d is no size of a cluster", l.coordinators).WithNext("give 1, 3 or 5")
 	}
-	if n := len(l.workers); n == 0 || n > mostWorkers {
-		return errs.New(errs.Invalid, "--workers names %d hosts", n).WithNext("name 1 to %d, as in --workers alpha,beta", mostWorkers)
+	if n := len(l.workers); n == 0 || n > maxWorkers {
+		return errs.New(errs.Invalid, "--workers names %d hosts", n).WithNext("name 1 to %d, as in --workers alpha,beta", maxWorkers)
 	}
 	if l.site && l.routed {
 		return errs.New(errs.Invalid, "the address of --site needs a common subnet, which --routed takes away").WithNext("give one of them")

@@ -17,8 +17,8 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// mostHosts keeps the addresses of bare hosts within 10.77.0.0/24.
-const mostHosts = 249
+// maxHosts keeps the addresses of bare hosts within 10.77.0.0/24.
+const maxHosts = 249
 
 // bare is what `testbed up` is asked for.
 type bare struct {
@@ -44,8 +44,8 @@ func parseBare(args []string, help io.Writer) (bare, error) {
 		}
 		return b, errs.New(errs.Invalid, "testbed up: %w", err).WithNext("see the flags: testbed up --help")
 	}
-	if n := flags.NArg() - 1; n < 1 || n > mostHosts {
-		return b, errs.New(errs.Invalid, "up needs a name and 1 to %d hosts", mostHosts).WithNext("testbed up try alpha beta")
+	if n := flags.NArg() - 1; n < 1 || n > maxHosts {
+		return b, errs.New(errs.Invalid, "up needs a name and 1 to %d hosts", maxHosts).WithNext("testbed up try alpha beta")
 	}
 	b.name, b.hosts, b.with = flags.Arg(0), flags.Args()[1:], parseExtras(*with)
 	return b, b.check()

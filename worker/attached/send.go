@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// mostBundle is the size in bytes of the largest bundle, as JSON.
-	mostBundle = 12 << 20
+	// maxBundle is the size in bytes of the largest bundle, as JSON.
+	maxBundle = 12 << 20
 	// jobsEndWithin is how long a move waits for the jobs that are running.
 	jobsEndWithin = 30 * time.Minute
 	pollJobs      = 200 * time.Millisecond
@@ -55,7 +55,7 @@ func deliver(b Bundle, conn io.ReadWriter) error {
 	err := json.NewEncoder(conn).Encode(b)
 	var answer reply
 	if err == nil {
-		err = json.NewDecoder(io.LimitReader(conn, mostBundle)).Decode(&answer)
+		err = json.NewDecoder(io.LimitReader(conn, maxBundle)).Decode(&answer)
 	}
 	if answer.Error != "" {
 		return errs.New(errs.Failed, "%s", answer.Error).WithNext("%s", answer.Next)
@@ -65,7 +65,7 @@ func deliver(b Bundle, conn io.ReadWriter) error {
 
 // Receive installs the bundle of a workload for which a migration has a reservation here.
 func (c *Controller) Receive(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error {
-	text, err := bufio.NewReader(io.LimitReader(conn, mostBundle)).ReadBytes('\n')
+	text, err := bufio.NewReader(io.LimitReader(conn, maxBundle)).ReadBytes('\n')
 	if err != nil {
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 	"drover/worker/doctor/check"
 )
 
-// mostWalked is how many bytes of resident memory findKernelFeatures scans. The kernel takes about 20 ms per GiB,
+// maxWalked is how many bytes of resident memory findKernelFeatures scans. The kernel takes about 20 ms per GiB,
 // during which the process cannot map anything.
-const mostWalked = 4 << 30
+const maxWalked = 4 << 30
 
 // findKernelFeatures finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest
 // processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
@@ -32,7 +32,7 @@ func findKernelFeatures(ctx context.Context, tree *check.Tree) error {
 		if check.OlderKernel(tree.Inv.Engine.Kernel, kind.since) {
 			continue
 		}
-		left := int64(mostWalked)
+		left := int64(maxWalked)
 		for _, p := range procs {
 			if err := ctx.Err(); err != nil {
 				return err

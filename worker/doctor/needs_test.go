@@ -75,7 +75,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 		}
 	}
 	in := newInspection(adopted())
-	in.tree.Procs = []check.Process{{Pid: os.Getpid(), RSS: mostWalked + 1}}
+	in.tree.Procs = []check.Process{{Pid: os.Getpid(), RSS: maxWalked + 1}}
 	in.tree.Inv.Engine.Kernel = "6.18"
 	if err := findKernelFeatures(t.Context(), in.tree); err != nil || len(in.tree.Inv.Needs) != 2 {
 		t.Errorf("a tree that is too large to be looked through needs %v, %v", in.tree.Inv.Needs, err)

@@ -14,9 +14,9 @@ import (
 
 const networkCheck = "network"
 
-// mostOutline bounds, in bytes, the description of a network namespace that is sent for a trial on the target. A larger
+// maxOutline bounds, in bytes, the description of a network namespace that is sent for a trial on the target. A larger
 // namespace is tried only on the source.
-const mostOutline = 1 << 20
+const maxOutline = 1 << 20
 
 // inspectNetwork checks, on the source, the tree's multicast groups and what it has configured in its own network namespace.
 // tuns lists the processes that have a tun device open.
@@ -64,7 +64,7 @@ func carriedNetwork(tree *check.Tree, f *check.Findings, s *netstate.State, own 
 	}
 	f.OK(networkCheck, "its own %s come along", strings.Join(added, ", "))
 	outline, err := json.Marshal(s.Outline())
-	if len(outline) > mostOutline {
+	if len(outline) > maxOutline {
 		outline = []byte("{}")
 	}
 	tree.Inv.Network = outline

@@ -13,8 +13,8 @@ import (
 	"drover/worker/files/volumes"
 )
 
-// mostNaming is how many of a tree's processes endpointsOf reads. Later ones are mostly forks with the same arguments.
-const mostNaming = 16
+// maxNaming is how many of a tree's processes endpointsOf reads. Later ones are mostly forks with the same arguments.
+const maxNaming = 16
 
 // endpointsOf returns the local endpoints that a tree's command lines, variables and configuration name.
 func endpointsOf(w workload.Status) []string { return allFiles.Endpoints(programOf(w)) }
@@ -34,7 +34,7 @@ var allFiles = startfiles.ConfigHost{Moves: func(string) bool { return false }}
 func programOf(w workload.Status) (p startfiles.ConfigProgram, words []string) {
 	var programs []string
 	pids := proc.Tree(w.Pid, w.Cgroup)
-	for _, pid := range pids[:min(len(pids), mostNaming)] {
+	for _, pid := range pids[:min(len(pids), maxNaming)] {
 		if program, err := os.Readlink(proc.Path(pid, "exe")); err == nil {
 			programs = append(programs, path.Base(strings.TrimSuffix(program, " (deleted)")))
 		}

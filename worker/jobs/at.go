@@ -17,7 +17,7 @@ func atJobs(spool string) (all []Candidate) {
 	files, _ := filepath.Glob(spool + "/[a-zA-Z]*") // the pattern is valid
 	for _, file := range files {
 		info, err := os.Stat(file)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > mostText {
+		if err != nil || !info.Mode().IsRegular() || info.Size() > maxText {
 			continue
 		}
 		text, _ := os.ReadFile(file) // it may just have run

@@ -210,7 +210,7 @@ func cronEntries() (all []line) {
 	users, _ := filepath.Glob(spool() + "/*")
 	for _, file := range slices.Concat([]string{systemCrontab}, system, users) {
 		info, err := os.Stat(file)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > mostText {
+		if err != nil || !info.Mode().IsRegular() || info.Size() > maxText {
 			continue
 		}
 		if isOn := isCrontab(file) && isRead(file) || isCronScript(file) && info.Mode()&0o100 != 0; !isOn {
@@ -236,8 +236,8 @@ func isPublic(file string, info fs.FileInfo) bool {
 	return err == nil && dir.Mode()&0o001 != 0 && info.Mode()&0o004 != 0
 }
 
-// mostText is the size in bytes of the largest crontab or script that is read.
-const mostText = 1 << 20
+// maxText is the size in bytes of the largest crontab or script that is read.
+const maxText = 1 << 20
 
 // scheduleOfDir returns when cron runs the scripts in a directory. It is "" if anacron decides that.
 func scheduleOfDir(entries []line, dir string) string {

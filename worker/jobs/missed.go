@@ -23,13 +23,13 @@ const (
 	quietAfter  = 6 * time.Second
 )
 
-// mostSkew is the largest difference between two hosts' clocks that jobs wait out.
-const mostSkew = 10 * time.Minute
+// maxSkew is the largest difference between two hosts' clocks that jobs wait out.
+const maxSkew = 10 * time.Minute
 
 // CanSwitch reports whether jobs can be switched on or off now, without doubt about a run that is due.
 func CanSwitch(all []Job, now time.Time) bool {
 	return !slices.ContainsFunc(all, func(j Job) bool {
-		return j.isDue(now.Add(-quietAfter), now.Add(quietBefore)) || j.Paused.After(now) && j.Paused.Sub(now) < mostSkew
+		return j.isDue(now.Add(-quietAfter), now.Add(quietBefore)) || j.Paused.After(now) && j.Paused.Sub(now) < maxSkew
 	})
 }
 

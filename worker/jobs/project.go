@@ -67,7 +67,7 @@ func callsOfEntry(j Job) []compose.Call {
 // localText returns the content of a small text file that has not come with a package, or "".
 func localText(file string) string {
 	info, err := os.Stat(file)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > mostText || startfiles.IsPackaged(file) || path.Ext(file) == ".log" {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxText || startfiles.IsPackaged(file) || path.Ext(file) == ".log" {
 		return ""
 	}
 	if text, _ := os.ReadFile(file); !slices.Contains(text, 0) {

@@ -144,7 +144,7 @@ func (c Candidate) withScripts() Candidate {
 		if !path.IsAbs(word) || startfiles.IsPackaged(word) || c.packaged {
 			continue
 		}
-		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() <= mostText && (info.Mode()&0o100 != 0 || strings.HasSuffix(word, ".sh")) {
+		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() <= maxText && (info.Mode()&0o100 != 0 || strings.HasSuffix(word, ".sh")) {
 			text, _ := os.ReadFile(word) // what cannot be read names nothing
 			c.text += withoutComments(string(text))
 		}

@@ -80,7 +80,7 @@ func settingOf(file, name string) (values []string) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	text, _ := io.ReadAll(io.LimitReader(f, mostText)) // what cannot be read names nothing
+	text, _ := io.ReadAll(io.LimitReader(f, maxText)) // what cannot be read names nothing
 	options, _ := unit.DeserializeOptions(bytes.NewReader(text))
 	for _, o := range slices.DeleteFunc(options, func(o *unit.UnitOption) bool { return o.Name != name }) {
 		values = append(values, o.Value)

@@ -18,8 +18,8 @@ import (
 
 // Limits on the kept logs of failed dumps and restores. The logs are in the run directory, and so take up memory.
 const (
-	failedLogSize  = 256 << 10 // bytes kept from the end of each log
-	mostFailedLogs = 64
+	failedLogSize = 256 << 10 // bytes kept from the end of each log
+	maxFailedLogs = 64
 )
 
 // keepLog copies CRIU's log from the image directory of a failed dump or restore to c.FailedLog. It returns cause, with
@@ -57,7 +57,7 @@ func readEnd(path string) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-failedLogSize), failedLogSize))
 }
 
-// dropOldest removes all but the newest mostFailedLogs logs in dir. The limit is needed because a host on which a
+// dropOldest removes all but the newest maxFailedLogs logs in dir. The limit is needed because a host on which a
 // restore has failed may never hear of the workload again.
 func dropOldest(dir string) {
 	entries, _ := os.ReadDir(dir) // the next failure tries again
@@ -68,7 +68,7 @@ func dropOldest(dir string) {
 		}
 	}
 	slices.SortFunc(logs, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for _, old := range logs[min(len(logs), mostFailedLogs):] {
+	for _, old := range logs[min(len(logs), maxFailedLogs):] {
 		_ = os.Remove(filepath.Join(dir, old.Name()))
 	}
 }

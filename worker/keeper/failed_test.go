@@ -23,7 +23,7 @@ func TestTheEndOfAFailedLogIsKeptWithinBounds(t *testing.T) {
 	defer images.Close()
 	cause := errs.New(errs.Refused, "CRIU: the cause: %w", engine.ErrConflict).WithNext("do this")
 	c := &Client{}
-	for i := range mostFailedLogs + 3 {
+	for i := range maxFailedLogs + 3 {
 		c.FailedLog = filepath.Join(kept, fmt.Sprint(i, ".log"))
 		err = c.keepLog(cause, images, "restore.log")
 	}
@@ -34,7 +34,7 @@ func TestTheEndOfAFailedLogIsKeptWithinBounds(t *testing.T) {
 	if st, err := os.Stat(c.FailedLog); err != nil || st.Mode() != 0o600 || len(log) != failedLogSize || !strings.HasSuffix(string(log), "the cause") {
 		t.Errorf("the log has %d bytes: %v, %v", len(log), st, err)
 	}
-	if all, _ := os.ReadDir(kept); len(all) != mostFailedLogs {
+	if all, _ := os.ReadDir(kept); len(all) != maxFailedLogs {
 		t.Errorf("%d logs are kept", len(all))
 	}
 	if err := c.keepLog(cause, images, "dump.log"); err.Error() != cause.Error() {

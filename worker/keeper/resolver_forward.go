@@ -13,9 +13,9 @@ import (
 
 // Limits per tree. Programs retry dropped queries.
 const (
-	mostLookups     = 64
-	mostConnections = 16
-	largest         = 64 << 10
+	maxLookups     = 64
+	maxConnections = 16
+	largest        = 64 << 10
 )
 
 const (
@@ -53,7 +53,7 @@ func (f *dnsForwarder) start() {
 func (f *dnsForwarder) Close() error { return errors.Join(f.udp.Close(), f.tcp.Close()) }
 
 func (f *dnsForwarder) answerDatagrams() {
-	room := make(chan struct{}, mostLookups)
+	room := make(chan struct{}, maxLookups)
 	question, control := make([]byte, largest), make([]byte, 64)
 	for {
 		n, controls, _, from, err := f.udp.ReadMsgUDPAddrPort(question, control)
@@ -134,7 +134,7 @@ func dnsFailure(question []byte) []byte {
 }
 
 func (f *dnsForwarder) answerConnections() {
-	room := make(chan struct{}, mostConnections)
+	room := make(chan struct{}, maxConnections)
 	for {
 		room <- struct{}{} // further ones wait in the kernel
 		c, err := f.tcp.AcceptTCP()

@@ -82,8 +82,8 @@ func dropping(senders []Sender) asm.Instructions {
 	return append(prog, asm.Mov.Imm(asm.R0, nextProgram).WithSymbol(strconv.Itoa(len(senders))), asm.Return())
 }
 
-// mostAsked is how many neighbours Hears asks.
-const mostAsked = 32
+// maxAsked is how many neighbours Hears asks.
+const maxAsked = 32
 
 // Hears reports whether any frame arrives on a link of the host in that time. It asks the neighbours that the host
 // knows, so that a quiet network answers too.
@@ -93,7 +93,7 @@ func Hears(ctx context.Context, name string, within time.Duration) (hears bool, 
 		if err != nil {
 			return err
 		}
-		for _, n := range known[:min(len(known), mostAsked)] {
+		for _, n := range known[:min(len(known), maxAsked)] {
 			if addr, _ := netip.AddrFromSlice(n.IP); addr.IsValid() && !addr.IsMulticast() {
 				_, _ = WhoHas(ctx, name, addr.Unmap(), 0) // the answer counts as any frame does
 			}

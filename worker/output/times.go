@@ -15,9 +15,9 @@ import (
 // A workload's output has no timestamps. timesFile records its size over time, so that `drover logs --since` can find
 // where to start. The file moves with the output.
 const (
-	timesFile  = ".drover-times"
-	TendEvery  = time.Second
-	mostOfFile = 256 << 10 // above this size in bytes, the older half of timesFile is thinned out
+	timesFile = ".drover-times"
+	TendEvery = time.Second
+	maxOfFile = 256 << 10 // above this size in bytes, the older half of timesFile is thinned out
 )
 
 // streams names a tree's streams, in the order of note.sizes.
@@ -52,7 +52,7 @@ func (k *Tender) note(dir string, now time.Time) error {
 		return err
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() > mostOfFile {
+	if info, err := f.Stat(); err == nil && info.Size() > maxOfFile {
 		if err := thinOut(f); err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func thinOut(f *os.File) error {
 
 // readNotes returns the notes sorted by time. It skips malformed lines, since the tree can write to the file.
 func readNotes(f *os.File) (all []note) {
-	text, err := io.ReadAll(io.NewSectionReader(f, 0, 2*mostOfFile))
+	text, err := io.ReadAll(io.NewSectionReader(f, 0, 2*maxOfFile))
 	if err != nil {
 		return nil
 	}

@@ -74,7 +74,7 @@ func TestBusyHostsAreNotTakenForASlowLink(t *testing.T) {
 		for backlog, slow := range map[int]bool{0: false, 1 << 20: true} {
 			conn := sluggish{backlog: backlog}
 			s := &sending{conn: conn, frames: &frames{rw: conn, sum: sha256.New()}}
-			if _, err := (everybody{s}).Write(make([]byte, mostFrame)); err != nil || s.isSlow() != slow {
+			if _, err := (everybody{s}).Write(make([]byte, maxFrame)); err != nil || s.isSlow() != slow {
 				t.Errorf("with a backlog of %d bytes: slow %t, %v", backlog, s.isSlow(), err)
 			}
 		}

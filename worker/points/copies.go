@@ -25,11 +25,11 @@ import (
 const (
 	olderPrefix = "older-"
 	sizeEvery   = time.Minute // how often the size of a point is measured
-	// The log is folded once it reaches both leastLog bytes and 1/logPart of the point. At mostLogs times that size the
+	// The log is folded once it reaches both leastLog bytes and 1/logPart of the point. At maxLogs times that size the
 	// copy cannot keep up, and the next point is sent whole.
 	leastLog = 64 << 20
 	logPart  = 2
-	mostLogs = 4
+	maxLogs  = 4
 )
 
 var (

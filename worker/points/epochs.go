@@ -25,8 +25,8 @@ const (
 	// lastFile says until when each last point stays.
 	lastFile = "last.json"
 	// A workload that keeps crashing must not fill the disk. Of the trees that have ended within their epochs, only
-	// firmEnds keep their last points when space is short, and only mostEnds when it is not.
-	firmEnds, mostEnds = 8, 256
+	// firmEnds keep their last points when space is short, and only maxEnds when it is not.
+	firmEnds, maxEnds = 8, 256
 	// wholeEnds is how many last points there may be before they are packed.
 	wholeEnds = 2
 )
@@ -119,7 +119,7 @@ func (l *lastPoints) setDeadlines() {
 	}
 	l.evictable = map[string]bool{}
 	for rank, p := range byWorth(within) {
-		if l.evictable[stayOf(p)] = rank >= firmEnds; rank >= mostEnds {
+		if l.evictable[stayOf(p)] = rank >= firmEnds; rank >= maxEnds {
 			until[stayOf(p)] = now
 		}
 	}

@@ -186,7 +186,7 @@ func TestALogThatCannotBeFollowedEndsWithAWholePoint(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		k := s.all["db"]
-		k.log[len(k.log)-1].Size = mostLogs * leastLog
+		k.log[len(k.log)-1].Size = maxLogs * leastLog
 	})
 	b.next()
 	if b.quiet("beta"); b.begun != 2 || b.read(s.Points("db")[0]) != fmt.Sprint("point ", b.taken) {

@@ -332,8 +332,8 @@ func deferred(s image.Space, e image.Entry) bool {
 	return s.Kind == image.Process && e.Flags&image.PELazy != 0 && e.Flags&image.PEPresent == 0
 }
 
-// mostReadFirst is the most memory that ReadSmall reads, in bytes. That takes about as long as rebuilding a tree.
-const mostReadFirst = 256 << 20
+// maxReadFirst is the most memory that ReadSmall reads, in bytes. That takes about as long as rebuilding a tree.
+const maxReadFirst = 256 << 20
 
 // ReadSmall reads the memory unless there is much of it, so that damage is found before the tree runs.
 func (k Kept) ReadSmall(ctx context.Context) error {
@@ -343,7 +343,7 @@ func (k Kept) ReadSmall(ctx context.Context) error {
 	}
 	defer f.Close()
 	var st unix.Stat_t
-	if err := unix.Fstat(int(f.Fd()), &st); err != nil || k.Key == nil || st.Blocks*512 > mostReadFirst {
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil || k.Key == nil || st.Blocks*512 > maxReadFirst {
 		return err
 	}
 	in := atrest.Open(f, k.Key)

@@ -70,7 +70,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	}
 	defer done()
 	s.mu.Lock()
-	newest, follows := k.newest(), k.follows(o, key) && k.logged() < mostLogs*k.fullLog()
+	newest, follows := k.newest(), k.follows(o, key) && k.logged() < maxLogs*k.fullLog()
 	noRoom := k.follower.noRoom
 	s.mu.Unlock()
 	in := &frames{rw: conn, sum: sha256.New(), keyed: o.summer()}

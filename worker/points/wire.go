@@ -93,8 +93,8 @@ func (a answer) err() error {
 }
 
 const (
-	mostWord  = 64 << 10 // bytes of an offer, a last word or an answer
-	mostFrame = 1 << 20
+	maxWord  = 64 << 10 // bytes of an offer, a last word or an answer
+	maxFrame = 1 << 20
 )
 
 func say(w io.Writer, v any) error {
@@ -107,7 +107,7 @@ func say(w io.Writer, v any) error {
 }
 
 func hear(r io.Reader, v any) error {
-	b, err := frame(r, mostWord, nil)
+	b, err := frame(r, maxWord, nil)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (f *frames) count(content []byte) {
 
 func (f *frames) Write(b []byte) (int, error) {
 	for all := b; len(all) > 0; {
-		n := min(len(all), mostFrame)
+		n := min(len(all), maxFrame)
 		f.buf = append(binary.BigEndian.AppendUint32(f.buf[:0], uint32(n)), all[:n]...)
 		if _, err := f.rw.Write(f.buf); err != nil {
 			return 0, err
@@ -191,7 +191,7 @@ func (f *frames) await() (err error) {
 		if f.over {
 			return io.EOF
 		}
-		if f.rest, err = frame(f.rw, mostFrame, f.buf); err != nil {
+		if f.rest, err = frame(f.rw, maxFrame, f.buf); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}

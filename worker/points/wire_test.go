@@ -32,7 +32,7 @@ func TestTheDigestFindsDamageWithAndWithoutAKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.frames.rw = &wire
-		if _, err := s.frames.Write(make([]byte, mostFrame+100)); err != nil {
+		if _, err := s.frames.Write(make([]byte, maxFrame+100)); err != nil {
 			t.Fatal(err)
 		}
 		if wire.Write(make([]byte, 4)); c.damaged {

@@ -123,9 +123,9 @@ func (f *finder) add(path string, r reach) string {
 	if _, err := os.Stat(path); err != nil || !filepath.IsAbs(path) {
 		return ""
 	}
-	const mostLinks = 40
+	const maxLinks = 40
 	at, rest := "/", strings.Split(path, "/")
-	for links := 0; len(rest) > 0 && links < mostLinks; {
+	for links := 0; len(rest) > 0 && links < maxLinks; {
 		next := filepath.Join(at, rest[0])
 		to, err := os.Readlink(next)
 		if rest = rest[1:]; err != nil {

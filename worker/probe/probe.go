@@ -35,7 +35,7 @@ const (
 	defaultLimit = 30 * time.Second      // the default limit for all probes
 	askEvery     = 50 * time.Millisecond // pause before retrying a probe
 	askOnce      = 5 * time.Second       // timeout of one attempt
-	mostSaid     = 1000                  // bytes of a probe's output that are kept
+	maxSaid      = 1000                  // bytes of a probe's output that are kept
 )
 
 // dead reports whether a tree in that state cannot answer any more.
@@ -109,7 +109,7 @@ func (t Tree) askOnce(ctx context.Context, p workerapi.Probe) (said string, err 
 		cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, askOnce
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // nsenter forks the command
 		out, err := cmd.CombinedOutput()
-		said = strings.TrimSpace(string(out[max(0, len(out)-mostSaid):]))
+		said = strings.TrimSpace(string(out[max(0, len(out)-maxSaid):]))
 		if err != nil && said == "" {
 			said = err.Error()
 		}

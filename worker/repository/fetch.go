@@ -13,8 +13,8 @@ import (
 
 const (
 	windowBlocks = 8 << 10   // that a reader gathers before it asks for them
-	mostGap      = 256 << 10 // bytes that are read in vain to save a request
-	mostRequest  = 4 << 20
+	maxGap       = 256 << 10 // bytes that are read in vain to save a request
+	maxRequest   = 4 << 20
 )
 
 // want is a block to read.
@@ -115,7 +115,7 @@ func (f *fetcher) read(ctx context.Context, wants []want) (failed []want, why er
 		from, to := p.start(wants[0].at.i/frameBlocks), p.start(wants[0].at.i/frameBlocks+1)
 		for ; n < len(wants) && wants[n].at.object == p.object; n++ {
 			frame := wants[n].at.i / frameBlocks
-			if p.start(frame) >= to && (p.start(frame)-to > mostGap || to-from > mostRequest) {
+			if p.start(frame) >= to && (p.start(frame)-to > maxGap || to-from > maxRequest) {
 				break
 			}
 			to = p.start(frame + 1)

@@ -39,8 +39,8 @@ var addressingStyles = map[string]minio.BucketLookupType{
 }
 
 const (
-	mostAccess = 1 << 20
-	entryHas   = "endpoint, access_key and secret_key, and if needed region, addressing and ca_file"
+	maxAccess = 1 << 20
+	entryHas  = "endpoint, access_key and secret_key, and if needed region, addressing and ca_file"
 )
 
 // readAccess reads a bucket's entry. The file is read for every use, so new keys need no restart.
@@ -61,7 +61,7 @@ func readAccess(file, bucket string) (access, error) {
 	if osfile.CheckOwned(file, info) != nil || info.Mode().Perm()&0o077 != 0 || !info.Mode().IsRegular() {
 		return access{}, errs.New(errs.Refused, "%s holds keys, and is not a file that only root can read", file).WithNext("chown root %s; chmod 600 %[1]s", file)
 	}
-	content, err := io.ReadAll(io.LimitReader(f, mostAccess+1))
+	content, err := io.ReadAll(io.LimitReader(f, maxAccess+1))
 	if err != nil {
 		return access{}, err
 	}
@@ -71,7 +71,7 @@ func readAccess(file, bucket string) (access, error) {
 // parseAccess finds a bucket's entry. Its errors quote nothing from the file, because every viewer sees them.
 func parseAccess(content []byte, file, bucket string) (a access, err error) {
 	text, ok := text.Decode(content)
-	if !ok || len(content) > mostAccess {
+	if !ok || len(content) > maxAccess {
 		return a, errs.New(errs.Invalid, "%s is not a short text file", file)
 	}
 	var all map[string]access

@@ -22,7 +22,7 @@ const (
 	frameBlocks = 32
 	packBlocks  = 16 << 10 // at most
 	packBytes   = 16 << 20 // a pack ends with the frame that reaches it
-	mostIndex   = 1 << 20
+	maxIndex    = 1 << 20
 	// MostPack bounds a pack's size, in bytes.
 	MostPack = 2 * packBytes
 	idDigits = 24
@@ -144,7 +144,7 @@ func (r *Repository) readIndex(ctx context.Context, k *key, o Object) (*pack, er
 		return nil, bad
 	}
 	length := int64(binary.BigEndian.Uint32(tail[len(tail)-4:])) + 4
-	if length > min(o.Size, mostIndex) {
+	if length > min(o.Size, maxIndex) {
 		return nil, bad
 	}
 	if length > guess {

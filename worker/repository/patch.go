@@ -13,7 +13,7 @@ import (
 
 const (
 	leastPatched = 16 * blockSize // the size of a file whose bases are remembered
-	mostChanged  = blockSize / 2  // bytes; a block with more becomes the new base
+	maxChanged   = blockSize / 2  // bytes; a block with more becomes the new base
 )
 
 // errBase ends a save that has found a pack damaged, which it may have relied on.
@@ -111,7 +111,7 @@ func (s *saver) patch(all []piece) error {
 		if p.base.pack == nil {
 			continue
 		}
-		if subtle.XORBytes(diff, diff, p.content); blockSize-bytes.Count(diff, []byte{0}) > mostChanged {
+		if subtle.XORBytes(diff, diff, p.content); blockSize-bytes.Count(diff, []byte{0}) > maxChanged {
 			p.base = place{}
 		} else {
 			p.content, p.sum = diff, s.key.sum(diff)

@@ -16,11 +16,11 @@ import (
 	"drover/internal/crypto/atrest"
 )
 
-// Each save makes a pack, of which a few blocks may stay in use for ever. When there are more than mostSmall packs of
+// Each save makes a pack, of which a few blocks may stay in use for ever. When there are more than maxSmall packs of
 // fewer than smallPack blocks, a save stores their blocks again, and they go with the snapshots that use them.
 const (
 	smallPack = 256
-	mostSmall = 128
+	maxSmall  = 128
 )
 
 // saver writes one snapshot. It is a Sink.
@@ -53,7 +53,7 @@ func (r *Repository) newSaver(ctx context.Context, k *key, name string, label js
 		return nil, err
 	}
 	least := 0
-	if n := len(c.packs); n > mostSmall && len(c.packs[n-1-mostSmall].sums) < smallPack {
+	if n := len(c.packs); n > maxSmall && len(c.packs[n-1-maxSmall].sums) < smallPack {
 		least = smallPack
 	}
 	s := &saver{r: r, key: k, known: c.contents(least), catalog: c, least: least, packs: map[string]int{}, header: Header{Format: Format, Name: name, Key: k.id, Label: label}}
@@ -173,7 +173,7 @@ func (s *saver) refer(at int64, where place, isPatch bool) (err error) {
 		s.record.Patches, s.patched = append(s.record.Patches, patch{at/blockSize - s.patched, index, where.numbers[where.i]}), at/blockSize
 		return nil
 	}
-	if max(len(s.record.Runs), len(s.record.Patches)) >= mostRuns {
+	if max(len(s.record.Runs), len(s.record.Patches)) >= maxRuns {
 		err = s.flush()
 	}
 	now := run{Gap: at/blockSize - s.next, Pack: index, Number: where.numbers[where.i], Count: 1}

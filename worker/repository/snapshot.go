@@ -27,8 +27,8 @@ import (
 const (
 	magic = "drover point\n"
 	// Format is the version of the repository that this release writes. docs/compatibility.md lists it.
-	Format     = 1
-	mostHeader = 16 << 20
+	Format    = 1
+	maxHeader = 16 << 20
 	// MostObject bounds the size of any object, in bytes.
 	MostObject = 1 << 30
 )
@@ -94,7 +94,7 @@ type run struct {
 }
 
 const (
-	mostRuns   = 4096    // in a record, and as many patches
+	maxRuns    = 4096    // in a record, and as many patches
 	bodyWindow = 1 << 20 // of its compression
 	lastBlock  = math.MaxInt64 / blockSize
 )
@@ -119,7 +119,7 @@ func encodeSnapshot(k *key, h Header, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	head := digested(append(binary.BigEndian.AppendUint32([]byte(magic), uint32(len(header))), header...), 0)
-	if len(head) > mostHeader || len(head)+len(body) > MostObject-1024 {
+	if len(head) > maxHeader || len(head)+len(body) > MostObject-1024 {
 		return nil, errs.New(errs.Refused, "the list of its files and blocks takes %d MB, which is too much", (len(head)+len(body))/1e6)
 	}
 	return digested(k.aead.Seal(slices.Clone(head), nil, body, head), len(head)), nil
@@ -128,7 +128,7 @@ func encodeSnapshot(k *key, h Header, body []byte) ([]byte, error) {
 // headLength returns where the body begins, judging by the first bytes of a snapshot; 0 if they are none.
 func headLength(first []byte) int64 {
 	rest, ok := bytes.CutPrefix(first, []byte(magic))
-	if !ok || len(rest) < 4 || binary.BigEndian.Uint32(rest) > mostHeader {
+	if !ok || len(rest) < 4 || binary.BigEndian.Uint32(rest) > maxHeader {
 		return 0
 	}
 	return int64(len(magic) + 4 + int(binary.BigEndian.Uint32(rest)) + sha256.Size)

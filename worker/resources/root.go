@@ -20,9 +20,9 @@ import (
 const (
 
 	// Limits on an unpacked image's bytes and file names, and the disk space that unpacking must leave free.
-	mostImageBytes = 64 << 30
-	mostImageNames = 1_000_000
-	imageReserve   = 256 << 20
+	maxImageBytes = 64 << 30
+	maxImageNames = 1_000_000
+	imageReserve  = 256 << 20
 
 	// unpacking is the suffix of the temporary directory into which ReadImage unpacks an image.
 	unpacking = ".image"
@@ -52,7 +52,7 @@ func (h *Host) UnpackImage(ctx context.Context, r *records.Record, from oci.Sour
 	if err != nil {
 		return err
 	}
-	most := oci.Limits{Bytes: min(free-imageReserve, mostImageBytes), Names: mostImageNames}
+	most := oci.Limits{Bytes: min(free-imageReserve, maxImageBytes), Names: maxImageNames}
 	config, err := oci.Unpack(ctx, from, r.Place.Root, most)
 	r.Spec.Resolved = &workload.Resolved{Image: oci.DefaultsOf(config)}
 	return err

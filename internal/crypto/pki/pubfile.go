@@ -78,9 +78,9 @@ func fromPEM(text string) ssh.PublicKey {
 
 // fromWrapped joins the words after the key's type until they are a key.
 func fromWrapped(text string) ssh.PublicKey {
-	const mostLines = 100
+	const maxLines = 100
 	words := strings.Fields(text)
-	for n := 2; n <= min(len(words), mostLines); n++ {
+	for n := 2; n <= min(len(words), maxLines); n++ {
 		if key := fromBase64(strings.Join(words[1:n], "")); key != nil && key.Type() == words[0] {
 			return key
 		}

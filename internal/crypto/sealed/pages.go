@@ -32,8 +32,8 @@ const (
 	headSize = PageSize
 	rowSize  = 8 + tagSize
 	keyAt    = 16
-	// mostPages bounds what a table may claim: 8 TiB.
-	mostPages = 1 << 31
+	// maxPages bounds what a table may claim: 8 TiB.
+	maxPages = 1 << 31
 )
 
 // Pages is an encrypted page file. Concurrent reads are safe while nothing is written.
@@ -49,7 +49,7 @@ type Pages struct {
 // Create creates a sparse, unnamed file for that many pages in dir. The kernel frees it when its last holder closes it
 // or exits.
 func Create(dir string, pages uint32) (*Pages, error) {
-	if pages == 0 || pages > mostPages {
+	if pages == 0 || pages > maxPages {
 		return nil, errs.New(errs.Invalid, "a sealed file of %d pages", pages)
 	}
 	data, err := unnamed(dir)
@@ -116,7 +116,7 @@ func Open(data, table *os.File) (*Pages, error) {
 		return nil, errs.New(errs.Failed, "look at a table of seals: %w", err)
 	}
 	rows := info.Size() - headSize
-	if rows <= 0 || rows%rowSize != 0 || rows/rowSize > mostPages {
+	if rows <= 0 || rows%rowSize != 0 || rows/rowSize > maxPages {
 		return nil, errs.New(errs.Invalid, "a table of seals has %d bytes", info.Size())
 	}
 	p := &Pages{data: data, table: table, pages: uint32(rows / rowSize)}

@@ -142,7 +142,7 @@ func TestWhatCannotBeIsRefused(t *testing.T) {
 			t.Errorf("%s: taken", what)
 		}
 	}
-	for _, pages := range []uint32{0, mostPages + 1} {
+	for _, pages := range []uint32{0, maxPages + 1} {
 		if _, err := Create(t.TempDir(), pages); errs.KindOf(err) != errs.Invalid {
 			t.Errorf("%d pages: %v", pages, err)
 		}

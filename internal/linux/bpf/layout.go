@@ -151,14 +151,14 @@ func (o *Object) bits(at, bits uint32) Field {
 // span is a run of words that one call copies.
 type span struct{ first, words int32 }
 
-// A span has up to mostWords words. It includes up to mostGap unwanted words in a row, which costs less than a call.
-const mostWords, mostGap = 32, 2
+// A span has up to maxWords words. It includes up to maxGap unwanted words in a row, which costs less than a call.
+const maxWords, maxGap = 32, 2
 
 // spans groups the object's words, and gives them the indexes from next on. It returns the first unused index.
 func (o *Object) spans(next int) ([]span, int) {
 	var all []span
 	for _, word := range slices.Sorted(maps.Keys(o.words)) {
-		if n := len(all) - 1; n < 0 || word-all[n].first >= mostWords || word-all[n].first-all[n].words > mostGap {
+		if n := len(all) - 1; n < 0 || word-all[n].first >= maxWords || word-all[n].first-all[n].words > maxGap {
 			all = append(all, span{word, 0})
 		}
 		last := &all[len(all)-1]

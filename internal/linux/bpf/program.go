@@ -17,7 +17,7 @@ const (
 // The program's stack has a buffer for the record, which is written out whenever it is full, and below that the
 // addresses of the objects.
 const (
-	bufferWords = headWords + mostWords
+	bufferWords = headWords + maxWords
 	buffer      = -8 * bufferWords
 	scratch     = buffer - 8
 )

@@ -82,8 +82,8 @@ type sockets struct {
 	classic, length, filter int32 // in the struct bpf_prog, and in its original
 }
 
-// mostSteps is the length of the longest chain of pointers.
-const mostSteps = 6
+// maxSteps is the length of the longest chain of pointers.
+const maxSteps = 6
 
 var socketReader = sync.OnceValues(func() (*sockets, error) {
 	k, err := loadSockets()
@@ -139,7 +139,7 @@ func followProgram(t *bpf.KernelTypes) asm.Instructions {
 		asm.Instructions{asm.LoadMem(asm.R1, arguments, 0, asm.DWord), asm.Mul.Imm(asm.R1, 8), asm.Add.Reg(asm.R0, asm.R1)},
 		bpf.Load(asm.R0, 0, asm.DWord, scratch),
 		t.Read(asm.R0, "file", "private_data", scratch), t.Read(asm.R0, "socket", "sk", scratch))
-	for step := range int16(mostSteps) {
+	for step := range int16(maxSteps) {
 		code = append(code, asm.LoadMem(asm.R1, arguments, 16+8*step, asm.DWord), asm.JSLT.Imm(asm.R1, 0, "end"), asm.Add.Reg(asm.R0, asm.R1))
 		code = append(code, bpf.Load(asm.R0, 0, asm.DWord, scratch)...)
 	}
@@ -152,8 +152,8 @@ func followProgram(t *bpf.KernelTypes) asm.Instructions {
 // follow reads 8 bytes at the first offset in the socket, takes them for a pointer, and goes on with the next offset.
 // It masks the last value, and returns the OR of its halves. All is zero behind a null pointer.
 func (k *sockets) follow(fd int, mask uint64, offsets ...int32) (uint32, error) {
-	arguments := [2 + mostSteps]int64{int64(fd), int64(mask)}
-	for step := range mostSteps {
+	arguments := [2 + maxSteps]int64{int64(fd), int64(mask)}
+	for step := range maxSteps {
 		arguments[2+step] = -1
 		if step < len(offsets) {
 			arguments[2+step] = int64(offsets[step])

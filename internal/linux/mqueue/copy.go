@@ -149,9 +149,9 @@ func (q Queue) create(name *byte) (int, error) {
 // raiseLimits raises the limits on message queues, for this process and the calling thread's IPC namespace, as far as
 // it is allowed to. undo restores them.
 func (q Queue) raiseLimits() (undo func()) {
-	const mostQueues = 1 << 20
+	const maxQueues = 1 << 20
 	before := map[string][]byte{}
-	for name, value := range map[string]int64{"msg_max": q.MaxMessages, "msgsize_max": q.MessageSize, "queues_max": mostQueues} {
+	for name, value := range map[string]int64{"msg_max": q.MaxMessages, "msgsize_max": q.MessageSize, "queues_max": maxQueues} {
 		path := "/proc/sys/fs/mqueue/" + name
 		text, _ := os.ReadFile(path)
 		if is, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); is < value && os.WriteFile(path, fmt.Append(nil, value), 0) == nil {

@@ -23,9 +23,9 @@ type record struct {
 // inUse reports whether r is the record of an open file. SQLite clears a record when it allocates one, and frees it
 // with no references left.
 func (r record) inUse(id ID) bool {
-	const exclusive, mostConnections = 4, 1 << 20
+	const exclusive, maxConnections = 4, 1 << 20
 	const notPointer = 0xffff<<48 | 7
-	return r.ID == id && r.References > 0 && r.References < mostConnections &&
+	return r.ID == id && r.References > 0 && r.References < maxConnections &&
 		r.Level <= exclusive && r.ProcessLock <= 1 && r.Padding == [6]byte{} &&
 		uint64(max(r.Shared, r.Locks)) <= r.References+1 && (r.Mutex|r.Unused|r.Memory|r.Next|r.Prev)&notPointer == 0
 }

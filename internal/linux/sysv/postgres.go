@@ -19,7 +19,7 @@ const (
 	controlMagic = 0x9a503d32 // PG_DYNSHMEM_CONTROL_MAGIC in src/backend/storage/ipc/dsm.c
 	headerSize   = 64         // at least that of a PGShmemHeader
 	controlHead  = 16         // the bytes before a dsm_control_header's items
-	mostControl  = 64 << 20
+	maxControl   = 64 << 20
 )
 
 var order = binary.NativeEndian
@@ -28,7 +28,7 @@ var order = binary.NativeEndian
 // segments may be mapped by no process.
 func PostgresHandles(memory io.ReaderAt, size int64) (all []uint32) {
 	head := make([]byte, controlHead)
-	if _, err := memory.ReadAt(head, 0); err != nil || order.Uint32(head) != controlMagic || size > mostControl {
+	if _, err := memory.ReadAt(head, 0); err != nil || order.Uint32(head) != controlMagic || size > maxControl {
 		return nil
 	}
 	used, most := int64(order.Uint32(head[4:])), int64(order.Uint32(head[8:]))

@@ -128,14 +128,14 @@ func Whole(memory []byte) []byte {
 // Others names the semaphore sets and message queues that one of these processes was the last to use, or that have the key
 // of one of their segments. The kernel does not say more about who uses them.
 func Others(pids []int, segments []Held) (names []string, err error) {
-	const mostAsked = 256
+	const maxAsked = 256
 	hasKey := func(key int64) bool {
 		return key != 0 && slices.ContainsFunc(segments, func(h Held) bool { return h.Key == int32(key) })
 	}
 	sets, err1 := table("sem", 4)
 	for _, set := range sets {
 		used := hasKey(set[0])
-		for n := int64(0); !used && n < min(set[3], mostAsked); n++ {
+		for n := int64(0); !used && n < min(set[3], maxAsked); n++ {
 			last, _, e := unix.Syscall6(unix.SYS_SEMCTL, uintptr(set[1]), uintptr(n), getPid, 0, 0, 0)
 			used = e == 0 && slices.Contains(pids, int(last))
 		}

@@ -23,8 +23,8 @@ type Part struct {
 
 // Limits on the number of parts in a rule, and on the Count of a part.
 const (
-	mostParts = 16
-	mostCount = 1000
+	maxParts = 16
+	maxCount = 1000
 )
 
 // Parse reads a rule as people write it: "1h,24x1h,7x1d" keeps all points of the last hour, one for each of 24 hours and one for each
@@ -43,8 +43,8 @@ func Parse(s string) (Rule, error) {
 		}
 		rule = append(rule, p)
 	}
-	if len(rule) > mostParts {
-		return nil, errs.New(errs.Invalid, "a rule has at most %d parts, not %d", mostParts, len(rule))
+	if len(rule) > maxParts {
+		return nil, errs.New(errs.Invalid, "a rule has at most %d parts, not %d", maxParts, len(rule))
 	}
 	return rule, nil
 }
@@ -52,7 +52,7 @@ func Parse(s string) (Rule, error) {
 func parsePart(s string) (p Part, ok bool) {
 	if i := strings.IndexAny(s, "x×*"); i >= 0 {
 		n, err := strconv.Atoi(strings.TrimSpace(s[:i]))
-		if err != nil || n < 1 || n > mostCount {
+		if err != nil || n < 1 || n > maxCount {
 			return p, false
 		}
 		p.Count = n

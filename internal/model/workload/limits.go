@@ -13,10 +13,10 @@ type Limits struct {
 // Bounds of Limits. The minimums for memory and threads let drover's own code set the tree up in its cgroup. The other
 // bounds are the kernel's.
 const (
-	leastMemory         = 16 << 20
-	leastCPU, mostCPU   = 0.01, 8192
-	leastPids, mostPids = 16, 1 << 22
-	mostWeight          = 10_000
+	leastMemory        = 16 << 20
+	leastCPU, maxCPU   = 0.01, 8192
+	leastPids, maxPids = 16, 1 << 22
+	maxWeight          = 10_000
 )
 
 func (s Spec) checkLimits() error {
@@ -29,12 +29,12 @@ func (s Spec) checkLimits() error {
 		return errs.New(errs.Invalid, "service %s is adopted: it has the limits of its cgroup", s.Name)
 	case l.Memory != 0 && l.Memory < leastMemory:
 		return wrong("a memory limit of %d bytes is less than %d MiB", l.Memory, leastMemory>>20)
-	case l.CPU != 0 && !(l.CPU >= leastCPU && l.CPU <= mostCPU):
-		return wrong("a cpu limit of %g is not %g to %d processors", l.CPU, leastCPU, mostCPU)
-	case l.Pids != 0 && (l.Pids < leastPids || l.Pids > mostPids):
-		return wrong("a pids limit of %d is not %d to %d", l.Pids, leastPids, mostPids)
-	case l.CPUWeight < 0 || l.CPUWeight > mostWeight:
-		return wrong("a cpu-weight of %d is not 1 to %d", l.CPUWeight, mostWeight)
+	case l.CPU != 0 && !(l.CPU >= leastCPU && l.CPU <= maxCPU):
+		return wrong("a cpu limit of %g is not %g to %d processors", l.CPU, leastCPU, maxCPU)
+	case l.Pids != 0 && (l.Pids < leastPids || l.Pids > maxPids):
+		return wrong("a pids limit of %d is not %d to %d", l.Pids, leastPids, maxPids)
+	case l.CPUWeight < 0 || l.CPUWeight > maxWeight:
+		return wrong("a cpu-weight of %d is not 1 to %d", l.CPUWeight, maxWeight)
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ type land struct {
 	ready  bool
 }
 
-// mostPages is how long a field may be.
-const mostPages = 512
+// maxPages is how long a field may be.
+const maxPages = 512
 
 func (l *land) prepare() error {
 	l.ready = true
@@ -77,7 +77,7 @@ func (l *land) try(err error) {
 
 // add maps a field, some of them with huge pages.
 func (l *land) add() error {
-	pages := 1 + l.random.IntN(mostPages)
+	pages := 1 + l.random.IntN(maxPages)
 	at, err := mapAt(0, uintptr(pages)*vital.PageSize, 0)
 	if err != nil {
 		return fmt.Errorf("map %d pages: %w", pages, err)
@@ -131,7 +131,7 @@ func (l *land) alter(f *field) error {
 	case 4, 5:
 		return f.replace(from, to)
 	case 6: // to an address of choice, over something that is there for it
-		pages := 1 + l.random.IntN(mostPages)
+		pages := 1 + l.random.IntN(maxPages)
 		at, err := mapAt(0, uintptr(pages)*vital.PageSize, 0)
 		if err != nil {
 			return err
@@ -142,7 +142,7 @@ func (l *land) alter(f *field) error {
 		return call(unix.SYS_MUNMAP, at, uintptr(pages)*vital.PageSize, 0)
 	default:
 		if !f.pieced {
-			return f.resize(1+l.random.IntN(mostPages), 0)
+			return f.resize(1+l.random.IntN(maxPages), 0)
 		}
 		return nil
 	}
@@ -150,7 +150,7 @@ func (l *land) alter(f *field) error {
 
 // moveBreak grows or shrinks the heap.
 func (l *land) moveBreak() error {
-	pages := l.random.IntN(mostPages)
+	pages := l.random.IntN(maxPages)
 	want := l.heap.at + uintptr(pages)*vital.PageSize
 	if got, _, _ := unix.RawSyscall(unix.SYS_BRK, want, 0, 0); got != want {
 		return fmt.Errorf("the break is %#x, want %#x", got, want)

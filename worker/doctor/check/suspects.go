@@ -34,8 +34,8 @@ type suspect struct {
 	persists func() bool // reports whether the same state is still there
 }
 
-// mostSuspects bounds the suspects of one kind.
-const mostSuspects = 64
+// maxSuspects bounds the suspects of one kind.
+const maxSuspects = 64
 
 // Suspects collects the blockers that were observed during an inspection and may yet disappear.
 type Suspects struct {
@@ -48,7 +48,7 @@ func (list *Suspects) Count(b *Blocker) int { return list.counts[b] }
 
 // Add records that a process is in a blocking state. Confirm calls persists to learn whether it still is.
 func (list *Suspects) Add(h *Blocker, o Owner, persists func() bool) {
-	if list.counts[h]++; list.counts[h] <= mostSuspects {
+	if list.counts[h]++; list.counts[h] <= maxSuspects {
 		list.all = append(list.all, suspect{h, o, persists})
 	}
 }

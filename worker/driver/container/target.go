@@ -25,8 +25,8 @@ import (
 	"drover/worker/tree/cgroup"
 )
 
-// mostRecords bounds a container's records, in bytes.
-const mostRecords = 16 << 20
+// maxRecords bounds a container's records, in bytes.
+const maxRecords = 16 << 20
 
 // Check implements driver.Target.
 func (target) Check(ctx context.Context, inv workerapi.Inventory) ([]manager.Finding, error) {
@@ -106,7 +106,7 @@ func takeImage(ctx context.Context, m manager.Images, id string, conn io.ReadWri
 
 func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sync.Locker) error {
 	var exported manager.Records
-	if err := json.NewDecoder(io.LimitReader(conn, mostRecords)).Decode(&exported); err != nil {
+	if err := json.NewDecoder(io.LimitReader(conn, maxRecords)).Decode(&exported); err != nil {
 		return answerSource(conn, false, errs.New(errs.Invalid, "the container's records do not parse: %w", err))
 	}
 	if s.Record.Cold != nil {

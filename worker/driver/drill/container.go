@@ -96,9 +96,9 @@ func provide(m manager.SavedMount, r records.Record, spare string) (string, erro
 // inCopies returns where the copies of the volumes have a path, or "" if it is in no volume. An absolute link in a copy
 // names the original, and is followed into the copy of that.
 func inCopies(path string, copies []volumes.Volume) (string, error) {
-	const mostLinks = 40
+	const maxLinks = 40
 	at := path
-	for range mostLinks {
+	for range maxLinks {
 		var dir, rest string
 		for _, v := range outerFirst(copies) {
 			if !v.Shared && mounts.Below(v.Inside, at) {

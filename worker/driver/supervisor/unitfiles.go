@@ -14,8 +14,8 @@ import (
 	"drover/worker/driver/container/manager"
 )
 
-// mostUnitFile is the size in bytes of the largest unit file that is put into a checkpoint.
-const mostUnitFile = 1 << 20
+// maxUnitFile is the size in bytes of the largest unit file that is put into a checkpoint.
+const maxUnitFile = 1 << 20
 
 // unitDirs are where systemd looks for the files of a system's units (systemd.unit(5)).
 var unitDirs = regexp.MustCompile(`^/((etc|run)/systemd/(system|system\.control|transient)|(usr/(local/)?)?lib/systemd/system)$`)
@@ -61,7 +61,7 @@ func (s Service) OwnFiles(ctx context.Context) (all []manager.UnitFile, err erro
 	}
 	for _, path := range slices.Concat(slices.DeleteFunc(u.variables, func(path string) bool { return !isVariablesFile(path) }), paths) {
 		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && (!info.Mode().IsRegular() || info.Size() > mostUnitFile) {
+		if errors.Is(err, fs.ErrNotExist) || err == nil && (!info.Mode().IsRegular() || info.Size() > maxUnitFile) {
 			continue
 		}
 		content, err := os.ReadFile(path)

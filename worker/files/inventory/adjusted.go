@@ -38,8 +38,8 @@ func (l *listing) noteAdjusted(root, at string, f packages.File, st *unix.Stat_t
 	put(&l.adjusted, at, isStriking)
 }
 
-// mostPlain is how many files with usual attributes may count as adjusted. More have been touched by a copy of the system.
-const mostPlain = 200
+// maxPlain is how many files with usual attributes may count as adjusted. More have been touched by a copy of the system.
+const maxPlain = 200
 
 // Adjustments returns those outside except, in the order of their paths.
 func (inv *Inventory) Adjustments(except Paths) (all []Adjustment) {
@@ -61,7 +61,7 @@ func (inv *Inventory) Adjustments(except Paths) (all []Adjustment) {
 	collect(inv.top)
 	inv.mu.Unlock()
 
-	maps.DeleteFunc(found, func(at string, isStriking bool) bool { return !isStriking && plain > mostPlain || except.Covers(at) })
+	maps.DeleteFunc(found, func(at string, isStriking bool) bool { return !isStriking && plain > maxPlain || except.Covers(at) })
 	packages := inv.Packages()
 	for _, at := range slices.Sorted(maps.Keys(found)) {
 		var st unix.Stat_t

@@ -12,7 +12,7 @@ import (
 // A directory whose files are opened again and again reports that less and less often.
 const (
 	leastMute = 2 * time.Second
-	mostMute  = 10 * time.Minute
+	maxMute   = 10 * time.Minute
 )
 
 // Run takes events as they come, so that their processes are still there to be identified. It returns when ctx ends.
@@ -60,8 +60,8 @@ func (inv *Inventory) TakeEvents() {
 	}
 	w.reading.Lock()
 	defer w.reading.Unlock()
-	const mostReads = 64 // more than a full queue needs
-	for range mostReads {
+	const maxReads = 64 // more than a full queue needs
+	for range maxReads {
 		all := w.read()
 		if len(all) == 0 {
 			return
@@ -128,15 +128,15 @@ func (inv *Inventory) noteChangeLocked(d *dir, e event) {
 
 // muteLocked switches off the reports that a file is opened: in a shared directory for that file, and else for all.
 func (inv *Inventory) muteLocked(d *dir, at string) {
-	const mostFiles = 1024
-	if IsShared(d.path) && len(d.mutedFiles) < mostFiles {
+	const maxFiles = 1024
+	if IsShared(d.path) && len(d.mutedFiles) < maxFiles {
 		inv.watch.ignoreOpens(inv.cfg.Root+at, true)
 		d.mutedFiles = append(d.mutedFiles, at)
 	} else {
 		inv.watch.remove(inv.cfg.Root+d.path, opens)
 	}
 	if d.mutedUntil.IsZero() {
-		d.mutedFor = min(max(2*d.mutedFor, leastMute), mostMute)
+		d.mutedFor = min(max(2*d.mutedFor, leastMute), maxMute)
 		d.mutedUntil = time.Now().Add(d.mutedFor)
 		inv.muted = append(inv.muted, d)
 	}
@@ -171,5 +171,5 @@ func (inv *Inventory) Listen() {
 		d.mutedFor = 0
 	}
 	inv.mu.Unlock()
-	inv.unmute(time.Now().Add(mostMute))
+	inv.unmute(time.Now().Add(maxMute))
 }

@@ -67,8 +67,8 @@ func (inv *Inventory) list(d *dir) (next []*dir, _ error) {
 // pollLocked reports whether each look is to list a directory, because a file in it can be changed under another name, of
 // which it gets no event. names is listing.linked.
 func (inv *Inventory) pollLocked(d *dir, names int) bool {
-	const mostNames = 5_000 // in all such directories
-	if inv.polled -= d.polled; inv.polled+names > mostNames {
+	const maxNames = 5_000 // in all such directories
+	if inv.polled -= d.polled; inv.polled+names > maxNames {
 		names = 0
 	}
 	d.polled, inv.polled = names, inv.polled+names

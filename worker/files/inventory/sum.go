@@ -20,8 +20,8 @@ import (
 // An item up to these limits is summed by its content, because two hosts often have such files from the same source, with
 // different times. A larger one is summed by its names, sizes, times and attributes.
 const (
-	mostReadNames = 256
-	mostReadBytes = 4 << 20
+	maxReadNames = 256
+	maxReadBytes = 4 << 20
 )
 
 type cachedSum struct {
@@ -40,7 +40,7 @@ func (inv *Inventory) Sum(item Item) (string, Digests) {
 	if item.Names == 0 {
 		return "", Digests{}
 	}
-	if item.Names > mostReadNames || item.Bytes > mostReadBytes {
+	if item.Names > maxReadNames || item.Bytes > maxReadBytes {
 		return fmt.Sprintf("%016x", item.quickSum+inv.extendedSum(item)), nil
 	}
 	at := string(item.Path)
@@ -119,6 +119,6 @@ func describe(to io.Writer, found string, st *unix.Stat_t) {
 	fmt.Fprintf(to, " %d ", st.Size)
 	if f, err := os.OpenFile(found, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_NOATIME, 0); err == nil {
 		defer f.Close()
-		_, _ = io.Copy(to, io.LimitReader(f, mostReadBytes)) // a part gives another sum than the whole
+		_, _ = io.Copy(to, io.LimitReader(f, maxReadBytes)) // a part gives another sum than the whole
 	}
 }

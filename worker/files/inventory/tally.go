@@ -21,8 +21,8 @@ type tally struct {
 	shape, sum uint64
 }
 
-// mostOwners bounds the users that a tally lists. Services have few, and the lowest numbers.
-const mostOwners = 16
+// maxOwners bounds the users that a tally lists. Services have few, and the lowest numbers.
+const maxOwners = 16
 
 func tallyOf(at string, st *unix.Stat_t, packages packages.Files) tally {
 	t := tally{names: 1}
@@ -52,8 +52,8 @@ func (t *tally) add(other tally) {
 	t.modified = max(t.modified, other.modified)
 	t.touched = max(t.touched, other.touched)
 	for _, uid := range other.owners {
-		if i, has := slices.BinarySearch(t.owners, uid); !has && i < mostOwners {
-			t.owners = slices.Insert(slices.Clone(t.owners[:min(len(t.owners), mostOwners-1)]), i, uid)
+		if i, has := slices.BinarySearch(t.owners, uid); !has && i < maxOwners {
+			t.owners = slices.Insert(slices.Clone(t.owners[:min(len(t.owners), maxOwners-1)]), i, uid)
 		}
 	}
 }

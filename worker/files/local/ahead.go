@@ -89,7 +89,7 @@ func (c *Controller) SendAhead(ctx context.Context, at string, besides []string,
 
 // ReceiveAhead reads such a stream, and adds the files that this host lacks. After an error it has added none.
 func (c *Controller) ReceiveAhead(ctx context.Context, stream io.Reader) (err error) {
-	limited := &io.LimitedReader{R: stream, N: mostOutline}
+	limited := &io.LimitedReader{R: stream, N: maxOutline}
 	in := bufio.NewReader(limited)
 	text, err := in.ReadBytes('\n')
 	if err != nil {

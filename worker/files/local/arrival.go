@@ -106,7 +106,7 @@ func (a *Arrival) begin(r records.Record, o Outline) error {
 // Receive answers Controller.Offer for the workload of an inventory, for which a migration has a reservation here. It
 // returns no arrival if the answer is a refusal.
 func (c *Controller) Receive(ctx context.Context, id migration.ID, inv workerapi.Inventory, conn io.ReadWriter) (*Arrival, error) {
-	text, err := bufio.NewReader(io.LimitReader(conn, mostOutline)).ReadBytes('\n')
+	text, err := bufio.NewReader(io.LimitReader(conn, maxOutline)).ReadBytes('\n')
 	if err != nil {
 		return nil, err
 	}

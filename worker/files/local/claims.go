@@ -42,8 +42,8 @@ type claims struct {
 	noted time.Time // when its start files were last looked at
 }
 
-// mostClaims bounds each list of claims. A longer one is made coarser.
-const mostClaims = 256
+// maxClaims bounds each list of claims. A longer one is made coarser.
+const maxClaims = 256
 
 // withPaths returns a sorted list with more paths, and without any that lies below another.
 func withPaths(list []inventory.Path, more ...inventory.Path) []inventory.Path {
@@ -56,8 +56,8 @@ func withPaths(list []inventory.Path, more ...inventory.Path) []inventory.Path {
 			outer.Add(string(p))
 			return isCovered
 		})
-		if len(all) <= mostClaims || depth == 0 {
-			return all[:min(len(all), mostClaims)]
+		if len(all) <= maxClaims || depth == 0 {
+			return all[:min(len(all), maxClaims)]
 		}
 		for i, p := range all {
 			for strings.Count(string(p), "/") > depth && inventory.ItemOf(string(p)) != string(p) {
@@ -98,7 +98,7 @@ func (u *uses) note(use inventory.Use) {
 	if use.Changed {
 		into = s.changed
 	}
-	if into[at] = true; len(into) > 4*mostClaims {
+	if into[at] = true; len(into) > 4*maxClaims {
 		coarse := withPaths(slices.Collect(maps.Keys(into)))
 		clear(into)
 		for _, p := range coarse {

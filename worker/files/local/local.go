@@ -78,7 +78,7 @@ type history struct {
 }
 
 const (
-	mostSums     = 8
+	maxSums      = 8
 	historyLasts = 365 * 24 * time.Hour
 )
 
@@ -86,7 +86,7 @@ const (
 func (h history) withSums(recent ...string) history {
 	var all []string
 	for _, sum := range slices.Concat(recent, h.Sums) {
-		if sum != "" && len(all) < mostSums && !slices.Contains(all, sum) {
+		if sum != "" && len(all) < maxSums && !slices.Contains(all, sum) {
 			all = append(all, sum)
 		}
 	}

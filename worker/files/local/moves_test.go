@@ -143,7 +143,7 @@ func TestALargeAmountNeedsADecision(t *testing.T) {
 	f, err := os.OpenFile(old.root+"/srv/backups/all", os.O_WRONLY, 0)
 	old.must(err)
 	defer f.Close()
-	old.must(unix.Fallocate(int(f.Fd()), 0, 0, mostBytes+1))
+	old.must(unix.Fallocate(int(f.Fd()), 0, 0, maxBytes+1))
 	old.run("web")
 	if got := old.Undecided(); !slices.Equal(got, []string{"/srv/backups"}) {
 		t.Errorf("undecided are %q", got)
@@ -396,7 +396,7 @@ func TestALaterMoveDoesNotBringAnOlderVersionBack(t *testing.T) {
 
 func TestSmallLogsAndTemporaryFilesComeAlongAndLargeOnesAreListed(t *testing.T) {
 	old, fresh := twoHosts(t)
-	old.write("/var/log/billing.log", "x", "/var/tmp/drafts/1", "x", "/var/log/syslog", "x", "/var/log/huge.log", strings.Repeat("x", mostScratchBytes+1))
+	old.write("/var/log/billing.log", "x", "/var/tmp/drafts/1", "x", "/var/log/syslog", "x", "/var/log/huge.log", strings.Repeat("x", maxScratchBytes+1))
 	old.run("web")
 	old.moveTo("web", fresh)
 	fresh.has("/var/log/billing.log", "x", "/var/tmp/drafts/1", "x", "/var/log/syslog", missing, "/var/log/huge.log", missing)

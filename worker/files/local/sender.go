@@ -69,8 +69,8 @@ type answer struct {
 	Next   string           `json:"next,omitempty"`
 }
 
-// mostOutline is the size of the largest Outline, as JSON.
-const mostOutline = 64 << 20
+// maxOutline is the size of the largest Outline, as JSON.
+const maxOutline = 64 << 20
 
 // Offer gives the outline of r's local files to Controller.Receive at the other end of conn. It returns the Sender of
 // those that the target wants.
@@ -81,7 +81,7 @@ func (c *Controller) Offer(ctx context.Context, r records.Record, conn io.ReadWr
 		return nil, err
 	}
 	var reply answer
-	if err := cmp.Or(json.NewEncoder(conn).Encode(outline), json.NewDecoder(io.LimitReader(conn, mostOutline)).Decode(&reply)); err != nil {
+	if err := cmp.Or(json.NewEncoder(conn).Encode(outline), json.NewDecoder(io.LimitReader(conn, maxOutline)).Decode(&reply)); err != nil {
 		return nil, err
 	}
 	if reply.Error != "" {

@@ -23,14 +23,14 @@ import (
 
 // Items that are not a workload's own come along unasked up to these limits, in all. Beyond them the largest need a decision.
 const (
-	mostBytes = 1 << 30
-	mostNames = 200_000
+	maxBytes = 1 << 30
+	maxNames = 200_000
 )
 
 // An unclaimed log, cache or temporary file comes along up to these limits. Each of its changes may lengthen a pause.
 const (
-	mostScratchBytes = 16 << 20
-	mostScratchNames = 2_000
+	maxScratchBytes = 16 << 20
+	maxScratchNames = 2_000
 )
 
 // subject is the tree for which items are sorted. The zero subject has no claims.
@@ -341,7 +341,7 @@ func (s *sorter) mayOffer(o Offer) bool {
 	case inventory.Access:
 		return s.start.Covers(string(o.Path))
 	case inventory.Scratch:
-		if o.Claim == unclaimed && (mounts.Below("/tmp", string(o.Path)) || o.Bytes > mostScratchBytes || o.Names > mostScratchNames) {
+		if o.Claim == unclaimed && (mounts.Below("/tmp", string(o.Path)) || o.Bytes > maxScratchBytes || o.Names > maxScratchNames) {
 			return false
 		}
 	}
@@ -356,18 +356,18 @@ func markUndecided(all []Offer) {
 			open = append(open, o)
 		}
 	}
-	weight := func(o *Offer) float64 { return max(float64(o.Bytes)/mostBytes, float64(o.Names)/mostNames) }
+	weight := func(o *Offer) float64 { return max(float64(o.Bytes)/maxBytes, float64(o.Names)/maxNames) }
 	slices.SortStableFunc(open, func(a, b *Offer) int { return cmp.Compare(weight(a), weight(b)) })
 	var bytes, names int64
 	for _, o := range open {
 		bytes, names = bytes+o.Bytes, names+int64(o.Names)
-		o.IsUndecided = bytes > mostBytes || names > mostNames
+		o.IsUndecided = bytes > maxBytes || names > maxNames
 	}
 }
 
 // describe gives offers their sums, their history and their patches.
 func (s *sorter) describe(offers []Offer) {
-	const mostDigests = 10_000
+	const maxDigests = 10_000
 	digests := 0
 	for i := range offers {
 		o := &offers[i]
@@ -375,7 +375,7 @@ func (s *sorter) describe(offers []Offer) {
 			continue
 		}
 		o.Sum, o.Digests, o.stamp = s.c.sumOf(o.Item, s.histories[o.Path])
-		if digests += len(o.Digests); digests > mostDigests {
+		if digests += len(o.Digests); digests > maxDigests {
 			o.Digests = nil
 		}
 		o.Earlier = slices.DeleteFunc(slices.Clone(s.histories[o.Path].Sums), func(sum string) bool { return sum == o.Sum })

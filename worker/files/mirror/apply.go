@@ -224,7 +224,7 @@ func (a *applier) data(r record) error {
 	if err := a.bounded(r); err != nil {
 		return err
 	}
-	if r.Size > mostData {
+	if r.Size > maxData {
 		return errs.New(errs.Invalid, "a data record of %d bytes is too large", r.Size)
 	}
 	b, err := a.in.bytes(r.Size)

@@ -16,10 +16,10 @@ import (
 const (
 	// leastKnown is the smallest file that Ask asks about. Sending smaller ones is faster.
 	leastKnown = 256 << 10
-	// mostKnown bounds how many files Ask asks about.
-	mostKnown = 10_000
-	// mostOfAll replaces mostKnown for a Root.
-	mostOfAll = 200_000
+	// maxKnown bounds how many files Ask asks about.
+	maxKnown = 10_000
+	// maxOfAll replaces maxKnown for a Root.
+	maxOfAll = 200_000
 )
 
 // Root is the Volume.About of a root file system. Ask asks for its small files too: a target is likely to have them.
@@ -65,9 +65,9 @@ func (s *Source) Ask(ctx context.Context, all []Volume, reserve func(need int64)
 		if err != nil {
 			return 0, err
 		}
-		least, most := int64(leastKnown), mostKnown
+		least, most := int64(leastKnown), maxKnown
 		if v.About == Root {
-			least, most = 1, mostOfAll
+			least, most = 1, maxOfAll
 		}
 		met := map[inode]bool{}
 		for i := range entries {

@@ -70,14 +70,14 @@ func (c Checker) All(ctx context.Context) error {
 // inParallel calls do for 0 to n-1 on all processors, beginning in that order, until one call fails.
 func inParallel(ctx context.Context, n int, do func(i int) error) error {
 	tasks, running := errgroup.WithContext(ctx)
-	tasks.SetLimit(min(runtime.GOMAXPROCS(0), mostParallel))
+	tasks.SetLimit(min(runtime.GOMAXPROCS(0), maxParallel))
 	for i := 0; i < n && running.Err() == nil; i++ {
 		tasks.Go(func() error { return do(i) })
 	}
 	return cmp.Or(tasks.Wait(), ctx.Err())
 }
 
-const mostParallel = 16
+const maxParallel = 16
 
 // Check checks one piece. A piece that the Inventory no longer has passes.
 func (c Checker) Check(p Piece) error {

@@ -10,8 +10,8 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// mostDirWatches bounds the watches of a volume: all of root's programs share fs.inotify.max_user_watches.
-const mostDirWatches = 2048
+// maxDirWatches bounds the watches of a volume: all of root's programs share fs.inotify.max_user_watches.
+const maxDirWatches = 2048
 
 // dirWatch uses inotify to report added and removed names in large directories. The zero value watches none.
 type dirWatch struct {

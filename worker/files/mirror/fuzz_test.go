@@ -71,7 +71,7 @@ func devices(said []byte) bool {
 			return true
 		}
 		if got.Do == doData {
-			if _, err := r.bytes(min(max(got.Size, 0), mostData)); err != nil {
+			if _, err := r.bytes(min(max(got.Size, 0), maxData)); err != nil {
 				return false
 			}
 		}

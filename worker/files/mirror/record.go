@@ -66,9 +66,9 @@ func (r *record) decode() {
 }
 
 const (
-	mostRecord = 1 << 20
-	// mostData bounds the content that one record has.
-	mostData = chunk
+	maxRecord = 1 << 20
+	// maxData bounds the content that one record has.
+	maxData = chunk
 )
 
 // Most records are for single blocks. Their JSON is written and parsed by hand, because encoding/json would take longer
@@ -104,7 +104,7 @@ func (w writer) record(r record, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if len(b) > mostRecord {
+	if len(b) > maxRecord {
 		return errs.New(errs.Refused, "%s has more attributes than can be carried", r.Path)
 	}
 	if _, err := w.Write(binary.AppendUvarint(nil, uint64(len(b)))); err != nil {
@@ -125,7 +125,7 @@ type reader struct {
 
 func (r *reader) record() (out record, err error) {
 	n, err := binary.ReadUvarint(r)
-	if err == nil && n > mostRecord {
+	if err == nil && n > maxRecord {
 		err = errs.New(errs.Invalid, "a record of %d bytes is too large", n)
 	}
 	if err != nil {

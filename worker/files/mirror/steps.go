@@ -44,7 +44,7 @@ func (s *Steps) Copy(name string, size int64, from io.Reader) error {
 }
 
 // MostData bounds what one call of Data writes.
-const MostData = mostData
+const MostData = maxData
 
 // Hole punches a hole in the file.
 func (s *Steps) Hole(at, size int64) error {

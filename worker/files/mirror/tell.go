@@ -36,7 +36,7 @@ func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume
 		if r.Do == doEnd {
 			break
 		}
-		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > MaxPath || len(asked) == mostOfAll {
+		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > MaxPath || len(asked) == maxOfAll {
 			return 0, errs.New(errs.Invalid, "received an invalid file request")
 		}
 		asked = append(asked, record{Volume: r.Volume, Number: r.Number, Path: r.Path, Size: r.Size})

@@ -148,7 +148,7 @@ func (w *walker) list(d *os.File, e *entry) ([]string, error) {
 		e.watch = watch.add(int(d.Fd()), e.stat.Ino)
 	}
 	names, err := d.Readdirnames(-1)
-	if e.watch == 0 && len(names) >= v.source.least.directory && v.opts.When == Running && len(watch.dirs) < mostDirWatches {
+	if e.watch == 0 && len(names) >= v.source.least.directory && v.opts.When == Running && len(watch.dirs) < maxDirWatches {
 		e.watch = watch.add(int(d.Fd()), e.stat.Ino)
 		if _, err = d.Seek(0, io.SeekStart); err == nil {
 			names, err = d.Readdirnames(-1)

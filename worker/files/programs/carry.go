@@ -210,12 +210,12 @@ func hasCopy(all map[version]Kept, name string) bool {
 	return false
 }
 
-// mostIdle is how many copies stay although the tree does not use them just now. A tree that keeps starting commands
+// maxIdle is how many copies stay although the tree does not use them just now. A tree that keeps starting commands
 // would otherwise send them again and again.
-const mostIdle = 256
+const maxIdle = 256
 
 // forget removes the receiver's copies that are no longer needed, and updates c.known. It keeps the copies in now,
-// which the current dump uses, and up to mostIdle unused copies of files that are unchanged at their paths.
+// which the current dump uses, and up to maxIdle unused copies of files that are unchanged at their paths.
 func (c *Carrier) forget(now map[version]Kept, out *mirror.Steps) error {
 	idle, gone := 0, map[string]bool{}
 	for v, k := range c.known {
@@ -223,7 +223,7 @@ func (c *Carrier) forget(now map[version]Kept, out *mirror.Steps) error {
 			continue
 		}
 		var st unix.Stat_t
-		if idle < mostIdle && unix.Lstat(osfile.Path(c.root)+v.path, &st) == nil && versionOf(v.path, &st) == v {
+		if idle < maxIdle && unix.Lstat(osfile.Path(c.root)+v.path, &st) == nil && versionOf(v.path, &st) == v {
 			now[v], idle = k, idle+1
 		} else {
 			gone[k.Name] = true

@@ -18,8 +18,8 @@ import (
 	"drover/internal/errs"
 )
 
-// mostPlan bounds the size of a plan's file.
-const mostPlan = 16 << 20
+// maxPlan bounds the size of a plan's file.
+const maxPlan = 16 << 20
 
 // Plan says which copies take the place of which files of the next dump.
 type Plan struct {
@@ -63,7 +63,7 @@ func (s store) readPlan() ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, mostPlan))
+	return io.ReadAll(io.LimitReader(f, maxPlan))
 }
 
 // check refuses a plan that names anything but regular files of the store.

@@ -15,8 +15,8 @@ import (
 	"drover/worker/host/mounts"
 )
 
-// mostStale is how many files Stale names.
-const mostStale = 10
+// maxStale is how many files Stale names.
+const maxStale = 10
 
 var library = regexp.MustCompile(`\.so(\.[0-9.]+)?$`)
 
@@ -44,8 +44,8 @@ func (t Tree) Stale() []string {
 		}
 	}
 	all := slices.Sorted(maps.Keys(names))
-	if len(all) > mostStale {
-		all = append(all[:mostStale], "…")
+	if len(all) > maxStale {
+		all = append(all[:maxStale], "…")
 	}
 	return all
 }

@@ -33,7 +33,7 @@ type Difference struct {
 func (h Host) Compare(roots []Root) (all []Difference) {
 	r := h.reader()
 	for _, want := range roots {
-		r.files, r.bytes = mostFiles, mostBytes
+		r.files, r.bytes = maxFiles, maxBytes
 		d := Difference{Root: want, Obstacle: want.Stays}
 		if want.Retires {
 			want = want.movedTo(h.current(want.Path))

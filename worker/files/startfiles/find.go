@@ -108,7 +108,7 @@ func (h Host) Find(programs ...Program) Paths {
 
 // resolved adds to some paths what they lead to.
 func (h Host) resolved(paths []string) []string {
-	for _, at := range paths[:min(len(paths), mostFiles)] {
+	for _, at := range paths[:min(len(paths), maxFiles)] {
 		if to := strings.TrimPrefix(mounts.Resolve(h.Root+at), h.Root); to != at {
 			paths = append(paths, to)
 		}
@@ -166,7 +166,7 @@ func (s *search) addCode(at string) {
 
 // addSettings adds a file or directory, and the files that its text and its links name.
 func (s *search) addSettings(at string) {
-	if at = s.add(at); s.seen[at] || !mayCarry(at) || len(s.seen) > mostFiles || slices.Contains(s.found.definitions, at) {
+	if at = s.add(at); s.seen[at] || !mayCarry(at) || len(s.seen) > maxFiles || slices.Contains(s.found.definitions, at) {
 		return
 	}
 	s.seen[at] = true
@@ -198,7 +198,7 @@ func (s *search) addNamed(line string) {
 			continue
 		}
 		matches, _ := filepath.Glob(s.Root + pattern)
-		for _, match := range matches[:min(len(matches), mostFiles)] {
+		for _, match := range matches[:min(len(matches), maxFiles)] {
 			at := strings.TrimPrefix(match, s.Root)
 			if s.isRegular(at) && (strings.HasPrefix(at, "/etc/") || readAtStart().MatchString(at) || s.isScript(at)) {
 				s.addSettings(at)
@@ -246,9 +246,9 @@ func (s *search) add(at string) string {
 			s.found.Roots = append(s.found.Roots, at)
 		}
 	}
-	const mostLinks = 40
+	const maxLinks = 40
 	done, rest := "/", strings.Split(at, "/")
-	for links := 0; len(rest) > 0 && links < mostLinks; {
+	for links := 0; len(rest) > 0 && links < maxLinks; {
 		next := path.Join(done, rest[0])
 		to, err := os.Readlink(s.Root + next)
 		if rest = rest[1:]; err != nil {

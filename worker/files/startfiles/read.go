@@ -34,8 +34,8 @@ const (
 	remote     = "it is on a network file system"
 )
 
-// mostSummed is how many files of a large directory are compared.
-const mostSummed = 50_000
+// maxSummed is how many files of a large directory are compared.
+const maxSummed = 50_000
 
 // reader reads the roots of one set.
 type reader struct {
@@ -49,7 +49,7 @@ type reader struct {
 func (h Host) reader() *reader {
 	return &reader{
 		Host: h, shipped: sync.OnceValue(ConfigHost{Root: h.Root}.Shipped), owners: map[[2]uint32][2]Account{},
-		files: mostFiles, bytes: mostBytes, opener: filelock.Sparing(sync.OnceValue(filelock.Holders)),
+		files: maxFiles, bytes: maxBytes, opener: filelock.Sparing(sync.OnceValue(filelock.Holders)),
 	}
 }
 
@@ -98,7 +98,7 @@ func (h Host) list(root string, skips func(string) bool) (all []entry, bytes int
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENOTDIR):
 		case err != nil:
 			return err
-		case len(all) == mostSummed:
+		case len(all) == maxSummed:
 			return fs.SkipAll
 		case at != root && info.IsDir() && (skips(at) || device(info) != device(all[0])):
 			return fs.SkipDir
@@ -227,10 +227,10 @@ func (r *reader) file(e entry) (File, error) {
 		return f, err
 	}
 	defer opened.Close()
-	if now, err := opened.Stat(); err != nil || now.Size() > mostBytes {
+	if now, err := opened.Stat(); err != nil || now.Size() > maxBytes {
 		return f, cmp.Or(err, fs.ErrInvalid)
 	}
-	f.Content, err = io.ReadAll(io.NewSectionReader(opened, 0, mostBytes))
+	f.Content, err = io.ReadAll(io.NewSectionReader(opened, 0, maxBytes))
 	f.Sum, f.Attributes = sumOf(f.Content), attributesOf(r.Root+e.path)
 	if strings.HasPrefix(e.path, "/etc/") {
 		sum := md5.Sum(f.Content) //nolint:gosec // as above

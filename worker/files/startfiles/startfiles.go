@@ -18,8 +18,8 @@ import (
 
 // Limits of what one workload carries. Anything beyond them is only compared.
 const (
-	mostFiles = 2000
-	mostBytes = 4 << 20
+	maxFiles = 2000
+	maxBytes = 4 << 20
 )
 
 // Host reads and writes one host's files.

@@ -108,7 +108,7 @@ func TestChangesMakeHostsEqualAndCanBeUndone(t *testing.T) {
 func TestWhatCannotBeReplacedSaysWhy(t *testing.T) {
 	const app = "/opt/shop/app.py"
 	for why, hosts := range map[string][2]map[string]string{
-		"too large":          {{app: strings.Repeat("x", mostBytes+1)}, {app: "v1"}},
+		"too large":          {{app: strings.Repeat("x", maxBytes+1)}, {app: "v1"}},
 		"cannot be read":     {{app: "v2", "/opt/shop/\xff": ""}, {app: "v1"}},
 		"no plain directory": {{app: "v2"}, {"/opt": "->disk", "/disk/shop/app.py": "v1", "/disk/other": ""}},
 		"the other a file":   {{app: "v2"}, {app + "/inside": ""}},

@@ -13,8 +13,8 @@ import (
 	"drover/internal/wait"
 )
 
-// mostAsked is how many threads of a cgroup Load looks at.
-const mostAsked = 64
+// maxAsked is how many threads of a cgroup Load looks at.
+const maxAsked = 64
 
 // Load returns the runnable threads per CPU, excluding the caller and those in group. It takes the lowest of several
 // readings to ignore bursts, which lasts about 100 ms on a busy host.
@@ -39,7 +39,7 @@ func loadNow(group string) float64 {
 		return 0
 	}
 	threads := strings.Fields(string(b))
-	for i, step := 0, 1+len(threads)/mostAsked; i < len(threads); i += step {
+	for i, step := 0, 1+len(threads)/maxAsked; i < len(threads); i += step {
 		tid, _ := strconv.Atoi(threads[i])
 		if t, _ := proc.ThreadStat(tid, tid); t.State == "R" { // it may have ended
 			running -= step

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// mostPorts is how many ports of a service are compared.
-	mostPorts = 512
-	// mostRanges is how many ranges of addresses an Access can have. Beyond that, the hosts must have the same.
-	mostRanges = 10_000
+	// maxPorts is how many ports of a service are compared.
+	maxPorts = 512
+	// maxRanges is how many ranges of addresses an Access can have. Beyond that, the hosts must have the same.
+	maxRanges = 10_000
 )
 
 // Port is a port of TCP or UDP.
@@ -82,7 +82,7 @@ type Service struct {
 type Access struct {
 	Address netip.Addr `json:"address,omitzero"`
 	Doors   []Reach    `json:"doors,omitempty"`
-	// Truncated says that the service has more than mostPorts.
+	// Truncated says that the service has more than maxPorts.
 	Truncated bool `json:"truncated,omitempty"`
 	HasRules  bool `json:"has_rules,omitempty"`
 }
@@ -170,7 +170,7 @@ func (h *Host) Survey(ctx context.Context, s Service, carried []Closure) Access 
 		r.Doubtful = j.doubtful.Minus(r.Closed)
 		r.Outcomes, r.Doubts = restricted(j.outcomes, r.Doubtful), texts.ofCauses(ctx, j.doubtsAbout(r.Doubtful))
 		r.Rewrites = texts.byDigest(ctx, h.rewritesTo(r.Door))
-		if size := len(r.Closed) + len(r.Doubtful)*(1+len(r.Outcomes)); ranges+size <= mostRanges {
+		if size := len(r.Closed) + len(r.Doubtful)*(1+len(r.Outcomes)); ranges+size <= maxRanges {
 			ranges += size
 		} else {
 			r.Digest, r.Doubts = digestOf(r.Closed, r.Doubtful, r.Outcomes), texts.ofCauses(ctx, j.causes)
@@ -196,7 +196,7 @@ func (h *Host) doorsOf(s Service) (all []Reach, isTruncated bool) {
 	for _, l := range listeners {
 		port := Port{l.At.Port(), l.UDP}
 		for _, d := range s.doorsAt(l) {
-			if !ports[port] && len(ports) == mostPorts {
+			if !ports[port] && len(ports) == maxPorts {
 				return all, !l.MayBeClient
 			}
 			ports[port] = true

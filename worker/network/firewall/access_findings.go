@@ -73,7 +73,7 @@ func (b *Book) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]work
 	}
 	all := targetFindings(inv.Spec, inv.Host, b.host, a, h.Compare(ctx, a, parseAddresses(inv.SetAddresses)))
 	if a.Truncated && (a.HasRules || h.HasRules()) {
-		all = append(all, refusal(b.host, manyPorts, "", "only the lowest %d of its ports are compared", mostPorts))
+		all = append(all, refusal(b.host, manyPorts, "", "only the lowest %d of its ports are compared", maxPorts))
 	}
 	trials, err := h.Try(ctx, a)
 	if ctx.Err() != nil {

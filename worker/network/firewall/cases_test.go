@@ -33,7 +33,7 @@ func kindsOf(all []Difference) string {
 
 func blocklist(first int) string {
 	var all []string
-	for i := first; i < first+mostRanges+1; i++ {
+	for i := first; i < first+maxRanges+1; i++ {
 		all = append(all, fmt.Sprintf("11.%d.%d.1", i/256, i%256))
 	}
 	return input("ip saddr { " + strings.Join(all, ", ") + " } drop")
@@ -145,7 +145,7 @@ func TestAProbeToADoorBehindALinkMeetsOnlyWhatComesBeforeRouting(t *testing.T) {
 
 func TestAGuardOutlastsAFlushAndLetsAnswersIn(t *testing.T) {
 	s, closed := newSite(t), clientsIn(netip.MustParsePrefix("192.0.2.0/24"))
-	for i := range mostRanges - 1 {
+	for i := range maxRanges - 1 {
 		closed = append(closed, clientsAt(netip.AddrFrom4([4]byte{200, byte(i / 256), byte(i), 1}))...)
 	}
 	var g Guard

@@ -181,8 +181,8 @@ func (r Range) String() string {
 	return r.First.String() + "-" + r.Last.String()
 }
 
-// mostNamed is how many ranges or rules a message names.
-const mostNamed = 4
+// maxNamed is how many ranges or rules a message names.
+const maxNamed = 4
 
 // String describes a set of one IP version for people, by what it has or by what it lacks.
 func (c Clients) String() string {
@@ -203,11 +203,11 @@ func (c Clients) String() string {
 
 func (c Clients) list() string {
 	var names []string
-	for _, r := range c[:min(len(c), mostNamed)] {
+	for _, r := range c[:min(len(c), maxNamed)] {
 		names = append(names, r.String())
 	}
-	if len(c) > mostNamed {
-		names = append(names, fmt.Sprintf("%d more ranges", len(c)-mostNamed))
+	if len(c) > maxNamed {
+		names = append(names, fmt.Sprintf("%d more ranges", len(c)-maxNamed))
 	}
 	return strings.Join(names, ", ")
 }

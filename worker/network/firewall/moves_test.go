@@ -112,8 +112,8 @@ func (s *site) move(r *rapid.T, address netip.Addr, haveSameRules bool, sum *tal
 
 // followAdvice opens the target as its refusals say, until it shuts nobody out. It returns the differences that remain.
 func (s *site) followAdvice(r *rapid.T, a Access, differences []Difference) (_ []Difference, wasOpened bool) {
-	const mostRounds = 8
-	for range mostRounds {
+	const maxRounds = 8
+	for range maxRounds {
 		script := ""
 		for _, d := range differences {
 			if len(d.ShutOut) > 0 {

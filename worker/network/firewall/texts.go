@@ -101,7 +101,7 @@ func (t texts) ofCauses(ctx context.Context, causes []cause) (all []string) {
 		if !slices.Contains(all, text) {
 			all = append(all, text)
 		}
-		if len(all) == mostNamed {
+		if len(all) == maxNamed {
 			break
 		}
 	}
@@ -121,10 +121,10 @@ func (t texts) byDigest(ctx context.Context, rules []*rule) map[string]string {
 func opening(d Difference, causes []cause) string {
 	var sources []string
 	for _, some := range []Clients{everybody(d.V6).Minus(d.Closed), d.ShutOut} {
-		if len(some) > mostNamed {
+		if len(some) > maxNamed {
 			continue
 		}
-		if all := some.prefixes(); len(all) <= mostNamed && all[0].Bits() > 0 {
+		if all := some.prefixes(); len(all) <= maxNamed && all[0].Bits() > 0 {
 			sources = nil
 			for _, p := range all {
 				sources = append(sources, Range{p.Addr(), lastOf(p)}.String())

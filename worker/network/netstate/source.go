@@ -17,8 +17,8 @@ type Source struct {
 	files []sysctlFile
 }
 
-// mostOpen is the share of this process's descriptors that one Source may take.
-const mostOpen = 16
+// maxOpen is the share of this process's descriptors that one Source may take.
+const maxOpen = 16
 
 // NewSource prepares to read a namespace. If that fails, Read does all the work and reports the error. The caller closes
 // the Source.
@@ -37,7 +37,7 @@ func NewSource(nsPath string) *Source {
 			return err
 		}
 		return eachSysctl("", func(f sysctlFile) {
-			if fits = fits && uint64(len(from.files)) < limit.Cur/mostOpen; fits {
+			if fits = fits && uint64(len(from.files)) < limit.Cur/maxOpen; fits {
 				from.files = append(from.files, f)
 			} else {
 				unix.Close(f.fd)

@@ -75,20 +75,20 @@ func entry(like netip.Addr) *nftables.Set {
 
 func unsettled(like netip.Addr) *nftables.Set {
 	s := setOf(like, "unsettled")
-	s.Dynamic, s.Size = true, mostAddresses
+	s.Dynamic, s.Size = true, maxAddresses
 	return s
 }
 
 // entering has the announced addresses for which packets have come from outside within enteringFor.
 func entering(like netip.Addr) *nftables.Set {
 	s := setOf(like, "entering")
-	s.Dynamic, s.Size, s.HasTimeout, s.Timeout = true, mostAddresses, true, enteringFor
+	s.Dynamic, s.Size, s.HasTimeout, s.Timeout = true, maxAddresses, true, enteringFor
 	return s
 }
 
 const (
-	enteringFor   = 3 * time.Second
-	mostAddresses = 1 << 16
+	enteringFor  = 3 * time.Second
+	maxAddresses = 1 << 16
 )
 
 // away maps an address that the host holds to the host on which its workload runs, or is about to.

@@ -15,9 +15,9 @@ import (
 
 const (
 	// A connection that serves one request is seen only by luck, but leaves a socket in TIME_WAIT for a minute. Where there
-	// are such, Find watches for leastWatch, and up to mostWatch while a port's client is unknown.
+	// are such, Find watches for leastWatch, and up to maxWatch while a port's client is unknown.
 	leastWatch = 150 * time.Millisecond
-	mostWatch  = time.Second
+	maxWatch   = time.Second
 	pollEvery  = 2 * time.Millisecond
 
 	anyState  = 1<<(unix.BPF_TCP_CLOSING+1) - 1
@@ -129,7 +129,7 @@ func (f *FoundPeers) watch(ctx context.Context, here []Workload) (ties []Tie, er
 				ties = append(ties, t)
 			}
 		}
-		if took := time.Since(begun); !briefOnes || took >= mostWatch || took >= leastWatch && len(unknown) == 0 {
+		if took := time.Since(begun); !briefOnes || took >= maxWatch || took >= leastWatch && len(unknown) == 0 {
 			return ties, nil
 		}
 		if !wait.Sleep(ctx, pollEvery) {

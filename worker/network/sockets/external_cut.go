@@ -17,10 +17,10 @@ import (
 	"drover/internal/model/workload"
 )
 
-// cutImage lists the connections that were taken out of a dump, if any were. mostCut bounds what is read of it, in bytes.
+// cutImage lists the connections that were taken out of a dump, if any were. maxCut bounds what is read of it, in bytes.
 const (
 	cutImage = "drover-cut.img"
-	mostCut  = 256 << 20
+	maxCut   = 256 << 20
 )
 
 // CutPolicy says which connections a dump leaves behind.
@@ -144,7 +144,7 @@ func ReadCuts(images string) (all CutConnections, err error) {
 	f, err := os.Open(filepath.Join(images, cutImage))
 	if err == nil {
 		defer f.Close()
-		err = json.NewDecoder(io.LimitReader(f, mostCut)).Decode(&all)
+		err = json.NewDecoder(io.LimitReader(f, maxCut)).Decode(&all)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Invalid, "read %s: %w", cutImage, err).WithNext("take the images again")

@@ -13,8 +13,8 @@ const (
 	closingStates = 1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_LAST_ACK | 1<<unix.BPF_TCP_CLOSING
 )
 
-// mostRetries is how many segments in a row a peer may leave unanswered and still be waited for.
-const mostRetries = 3
+// maxRetries is how many segments in a row a peer may leave unanswered and still be waited for.
+const maxRetries = 3
 
 // inFlightSocket is a TCP socket that may be in flight.
 type inFlightSocket struct {
@@ -34,7 +34,7 @@ func (s inFlightSocket) stranded() bool {
 }
 
 // silent reports whether the peer has stopped answering.
-func (s inFlightSocket) silent() bool { return s.Retries > mostRetries }
+func (s inFlightSocket) silent() bool { return s.Retries > maxRetries }
 
 // isOf reports whether s is that listener, one of its connections, or the client's end of one over loopback.
 func (s inFlightSocket) isOf(listener inFlightSocket) bool {

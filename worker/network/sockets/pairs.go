@@ -12,10 +12,10 @@ import (
 	"drover/internal/errs"
 )
 
-// endsImage lists a tree's ends among its images, if it has any. mostRead bounds what is read of it, in bytes.
+// endsImage lists a tree's ends among its images, if it has any. maxRead bounds what is read of it, in bytes.
 const (
 	endsImage = "drover-pairs.img"
-	mostRead  = 256 << 20
+	maxRead   = 256 << 20
 )
 
 // PairEnd is one tree's end of a connection with another tree.
@@ -49,7 +49,7 @@ func readPairs(images string) (ends []PairEnd, err error) {
 	f, err := os.Open(filepath.Join(images, endsImage))
 	if err == nil {
 		defer f.Close()
-		err = json.NewDecoder(io.LimitReader(f, mostRead)).Decode(&ends)
+		err = json.NewDecoder(io.LimitReader(f, maxRead)).Decode(&ends)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Invalid, "read %s: %w", endsImage, err).WithNext("migrate again")

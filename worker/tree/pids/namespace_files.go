@@ -30,7 +30,7 @@ const (
 	largest = 4096 // bytes of a pid file
 	// The search for pid files runs while the tree is paused, so its depth and its numbers of entries and directories
 	// are limited for each volume.
-	deepest, mostEntries, mostDirectories = 4, 4000, 100
+	deepest, maxEntries, maxDirectories = 4, 4000, 100
 	// rereads is the name of PostgreSQL's pid file. The server reads the file again while it runs, and stops if it
 	// finds a pid other than its own.
 	rereads = "postmaster.pid"
@@ -53,8 +53,8 @@ func search(volumes []string) (found, read []string) {
 		if isNamed(filepath.Base(top)) {
 			found = append(found, top)
 		}
-		left, queue := mostEntries, []string{top}
-		for i := 0; i < len(queue) && i < mostDirectories && left > 0; i++ {
+		left, queue := maxEntries, []string{top}
+		for i := 0; i < len(queue) && i < maxDirectories && left > 0; i++ {
 			all, ok := entries(queue[i], left)
 			if left -= len(all); ok {
 				read = append(read, queue[i])

@@ -43,8 +43,8 @@ func listenForNotes(path string) (*os.File, error) {
 
 // passNotesOn sends systemd each message in the name of its sender, with its descriptors.
 func passNotesOn() {
-	const longest, mostFDs = 4096, 253 // the limits of systemd and of the kernel
-	text, control := make([]byte, longest), make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4*mostFDs))
+	const longest, maxFDs = 4096, 253 // the limits of systemd and of the kernel
+	text, control := make([]byte, longest), make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4*maxFDs))
 	systemd := &unix.SockaddrUnix{Name: fmt.Sprintf("/proc/self/fd/%d%s", rootFD, notifySocket)}
 	for {
 		n, m, flags, _, err := unix.Recvmsg(notesFD, text, control, unix.MSG_CMSG_CLOEXEC)

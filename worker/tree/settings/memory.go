@@ -13,9 +13,9 @@ const (
 	// worthAWalk is how many bytes a tree's processes must possibly share through fork before MemoryOf measures the sharing,
 	// which makes the kernel walk their page tables.
 	worthAWalk = 64 << 20
-	// mostWalked is the resident memory, in bytes, of the largest tree whose page tables are walked to measure sharing.
+	// maxWalked is the resident memory, in bytes, of the largest tree whose page tables are walked to measure sharing.
 	// The kernel takes some 20 ms for each GiB of each process, and the process cannot map memory meanwhile.
-	mostWalked = 32 << 30
+	maxWalked = 32 << 30
 )
 
 // MemoryOf measures the memory of a tree's processes, ignoring those that have ended. Shared memory counts once if any
@@ -35,7 +35,7 @@ func MemoryOf(pids []int) workload.Memory {
 		all += bytes
 	}
 	m := workload.Memory{Distinct: private + all, Apart: private + 2*all}
-	if private-largest > max(worthAWalk, m.Apart/8) && resident <= mostWalked {
+	if private-largest > max(worthAWalk, m.Apart/8) && resident <= maxWalked {
 		m.Distinct = all + proportional(pids)
 	}
 	return m

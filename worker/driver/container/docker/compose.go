@@ -28,8 +28,8 @@ import (
 
 const (
 	projectLabel = "com.docker.compose.project"
-	// mostHostFile bounds a file that comes along. A larger one must be on the target.
-	mostHostFile = 1 << 20
+	// maxHostFile bounds a file that comes along. A larger one must be on the target.
+	maxHostFile = 1 << 20
 )
 
 func filesIn(label string) []string {
@@ -55,7 +55,7 @@ func isGone(path string) bool { return !manager.Exists(manager.CurrentPath(path)
 func (p parts) hostFiles() []string {
 	return slices.DeleteFunc(p.outsideVolumes(slices.Concat(p.Definitions, p.settings(), p.mounted)), func(path string) bool {
 		info, err := os.Stat(manager.CurrentPath(path))
-		return err != nil || !info.Mode().IsRegular() || info.Size() > mostHostFile || !manager.IsHostPath(path)
+		return err != nil || !info.Mode().IsRegular() || info.Size() > maxHostFile || !manager.IsHostPath(path)
 	})
 }
 

@@ -48,8 +48,8 @@ type composeMount struct {
 
 const (
 	timeout = 30 * time.Second
-	// mostUnset is how many required variables may be missing, because they have come from a shell or a unit.
-	mostUnset = 16
+	// maxUnset is how many required variables may be missing, because they have come from a shell or a unit.
+	maxUnset = 16
 )
 
 // ask runs compose until it accepts the project, or nothing is left to try.
@@ -65,7 +65,7 @@ func (p ComposeProject) ask(ctx context.Context) (m composeModel) {
 		}
 		_, rest, isUnset := strings.Cut(err.Error(), "required variable ")
 		switch name, _, _ := strings.Cut(rest, " "); {
-		case isUnset && len(variables) < mostUnset:
+		case isUnset && len(variables) < maxUnset:
 			variables = append(variables, name+"=1")
 		case flags != nil: // a profile that nobody uses may lack its files
 			flags = nil

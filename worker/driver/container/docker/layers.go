@@ -28,8 +28,8 @@ func (d dockerManager) Layers(ctx context.Context, image, spare string) ([]strin
 	if err := d.download(ctx, "/images/"+has.ID+"/get", archive); err != nil {
 		return nil, err
 	}
-	const mostNames = 10_000_000
-	_, err = oci.Unpack(ctx, oci.Source{Path: archive}, root, oci.Limits{Bytes: int64(disk.Bavail) * disk.Bsize / 2, Names: mostNames})
+	const maxNames = 10_000_000
+	_, err = oci.Unpack(ctx, oci.Source{Path: archive}, root, oci.Limits{Bytes: int64(disk.Bavail) * disk.Bsize / 2, Names: maxNames})
 	return []string{init, root}, err
 }
 

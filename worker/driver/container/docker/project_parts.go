@@ -124,7 +124,7 @@ func (p *parts) sortMounts() {
 	for _, m := range all {
 		switch info, err := os.Stat(m.Source); {
 		case err != nil || !info.IsDir() && !info.Mode().IsRegular():
-		case !info.IsDir() && info.Size() <= mostHostFile && (m.ReadOnly || p.isCommonSetting(m.Source)):
+		case !info.IsDir() && info.Size() <= maxHostFile && (m.ReadOnly || p.isCommonSetting(m.Source)):
 			if m.IsSecret || p.has(m.Source) {
 				p.mounted = append(p.mounted, m.Source)
 			}
@@ -194,7 +194,7 @@ func (p parts) settings() []string {
 }
 
 // Limits of the build contexts of one project. They leave room for its other start files.
-const mostSourceFiles, mostSourceBytes = 1000, 2 << 20
+const maxSourceFiles, maxSourceBytes = 1000, 2 << 20
 
 // sources returns the files of the build contexts that come along, and the contexts that do not.
 func (p parts) sources() (files, left []string) {
@@ -210,7 +210,7 @@ func (p parts) sources() (files, left []string) {
 					return fs.SkipDir
 				}
 			case info.Mode().IsRegular() && !slices.Contains(p.Definitions, path):
-				if more, size = append(more, path), size+info.Size(); len(more) > mostSourceFiles || size > mostSourceBytes {
+				if more, size = append(more, path), size+info.Size(); len(more) > maxSourceFiles || size > maxSourceBytes {
 					return fs.ErrInvalid
 				}
 			}

@@ -22,9 +22,9 @@ import (
 // the target's. Both hosts sum up all of these.
 
 const (
-	mostCompared = 100_000 // files of one mount
-	// mostRead is the size in bytes up to which the files of a mount are read. Larger ones are known by sizes and times.
-	mostRead = 64 << 20
+	maxCompared = 100_000 // files of one mount
+	// maxRead is the size in bytes up to which the files of a mount are read. Larger ones are known by sizes and times.
+	maxRead = 64 << 20
 )
 
 // ofEachHost lists the directories that the system fills, and the files that say who and where a host is.
@@ -90,8 +90,8 @@ func sumFiles(ctx context.Context, path string) (string, error) {
 		if err != nil {
 			return err
 		}
-		if len(all) == mostCompared {
-			return errs.New(errs.Refused, "%s has over %d files", path, mostCompared)
+		if len(all) == maxCompared {
+			return errs.New(errs.Refused, "%s has over %d files", path, maxCompared)
 		}
 		all = append(all, listed{at, info})
 		if info.Mode().IsRegular() {
@@ -106,7 +106,7 @@ func sumFiles(ctx context.Context, path string) (string, error) {
 	for _, f := range all {
 		owner := f.Sys().(*syscall.Stat_t)
 		fmt.Fprintf(sum, "%q %v %d %d\n", f.path[len(root):], f.Mode(), owner.Uid, owner.Gid)
-		if err := f.writeContent(sum, bytes <= mostRead); err != nil {
+		if err := f.writeContent(sum, bytes <= maxRead); err != nil {
 			return "", err
 		}
 	}

@@ -42,8 +42,8 @@ const (
 	OwnCgroup MountKind = "cgroup" // the container's
 )
 
-// mostOwnFile bounds the content of an OwnFile that is kept.
-const mostOwnFile = 1 << 20
+// maxOwnFile bounds the content of an OwnFile that is kept.
+const maxOwnFile = 1 << 20
 
 // SavedMounts describes the mounts that Container.External leaves out of a dump. r are its records.
 func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
@@ -63,7 +63,7 @@ func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
 				m.Source = mounts.Resolve(source)
 			}
 		case err == nil && !info.IsDir():
-			if m.Kind, m.Mode = OwnFile, info.Mode().Perm(); info.Mode().IsRegular() && info.Size() <= mostOwnFile {
+			if m.Kind, m.Mode = OwnFile, info.Mode().Perm(); info.Mode().IsRegular() && info.Size() <= maxOwnFile {
 				if m.Content, err = os.ReadFile(source); err != nil {
 					return nil, err
 				}

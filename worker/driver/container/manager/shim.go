@@ -31,8 +31,8 @@ import (
 // ShimName is the argv[0] under which drover's executable acts as the CRIU shim.
 const ShimName = "criu"
 
-// mostRequest bounds a runtime's request.
-const mostRequest = 1 << 20
+// maxRequest bounds a runtime's request.
+const maxRequest = 1 << 20
 
 // ShimMain answers one request of a runtime. args are those after the program's name. It returns the exit code.
 func ShimMain(args []string) int {
@@ -154,7 +154,7 @@ func awaitEnd(pid int) {
 type client int
 
 func (c client) receive(flags int) (*rpc.CriuReq, error) {
-	b := make([]byte, mostRequest)
+	b := make([]byte, maxRequest)
 	n, _, err := unix.Recvfrom(int(c), b, flags)
 	if err != nil {
 		return nil, fmt.Errorf("read the runtime's request: %w", err)

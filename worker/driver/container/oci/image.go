@@ -19,10 +19,10 @@ import (
 
 // Bounds of an image's description.
 const (
-	mostJSON    = 4 << 20
-	mostLayers  = 256
-	mostMembers = 100_000 // of an archive
-	mostNested  = 4       // indexes
+	maxJSON    = 4 << 20
+	maxLayers  = 256
+	maxMembers = 100_000 // of an archive
+	maxNested  = 4       // indexes
 )
 
 // Limits bound what all layers of an image may hold together.
@@ -71,8 +71,8 @@ func unpack(ctx context.Context, s Source, root string, left *Limits) (config v1
 	case !runsHere(&config.Platform):
 		return config, errs.New(errs.Invalid, "it is for %s/%s, and this host is linux/%s", config.OS, config.Architecture,
 			runtime.GOARCH).WithNext("get the image for this platform")
-	case len(m.Layers) > mostLayers:
-		return config, invalid("it has %d layers, more than %d", len(m.Layers), mostLayers)
+	case len(m.Layers) > maxLayers:
+		return config, invalid("it has %d layers, more than %d", len(m.Layers), maxLayers)
 	case len(m.Layers) != len(config.RootFS.DiffIDs):
 		return config, invalid("it has %d layers, and its configuration lists %d", len(m.Layers), len(config.RootFS.DiffIDs))
 	}
@@ -103,8 +103,8 @@ func unpackLayer(ctx context.Context, blob io.Reader, want digest.Digest, root s
 	if err := applyLayer(r, root, left); err != nil {
 		return err
 	}
-	const mostPadding = 16 << 20
-	if _, err := io.Copy(io.Discard, io.LimitReader(r, mostPadding)); err != nil || !check.Verified() {
+	const maxPadding = 16 << 20
+	if _, err := io.Copy(io.Discard, io.LimitReader(r, maxPadding)); err != nil || !check.Verified() {
 		return invalid("its content does not have the digest %s, which the image's configuration lists", want)
 	}
 	return nil
@@ -124,7 +124,7 @@ func (l *layout) manifest(ctx context.Context, tag string) (m v1.Manifest, err e
 	if err != nil {
 		return m, err
 	}
-	for range mostNested {
+	for range maxNested {
 		i := slices.IndexFunc(listed, func(d v1.Descriptor) bool { return runsHere(d.Platform) })
 		if i < 0 {
 			return m, invalid("it has no image for linux/%s", runtime.GOARCH)
@@ -138,7 +138,7 @@ func (l *layout) manifest(ctx context.Context, tag string) (m v1.Manifest, err e
 		}
 		listed = either.Manifests
 	}
-	return m, invalid("it has more than %d indexes within each other", mostNested)
+	return m, invalid("it has more than %d indexes within each other", maxNested)
 }
 
 // tagged returns the entries of a layout's index that a tag chooses. It does not guess between several images.
@@ -175,9 +175,9 @@ func (l *layout) decode(ctx context.Context, d v1.Descriptor, into any) error {
 }
 
 func decodeJSON(r io.Reader, name string, into any) error {
-	b, err := io.ReadAll(io.LimitReader(r, mostJSON+1))
-	if len(b) > mostJSON {
-		return invalid("%s is larger than %d MiB", name, mostJSON>>20)
+	b, err := io.ReadAll(io.LimitReader(r, maxJSON+1))
+	if len(b) > maxJSON {
+		return invalid("%s is larger than %d MiB", name, maxJSON>>20)
 	}
 	if err == nil {
 		err = json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), into)

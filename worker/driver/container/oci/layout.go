@@ -115,8 +115,8 @@ func (l *layout) readArchive(ctx context.Context, name, scratch string, left *Li
 		if err != nil {
 			return invalid("it is no tar archive (plain, gzip or zstd), or is cut short: %w", err)
 		}
-		if len(l.members) == mostMembers {
-			return invalid("the archive has more than %d files", mostMembers)
+		if len(l.members) == maxMembers {
+			return invalid("the archive has more than %d files", maxMembers)
 		}
 		if at, err := whole.Seek(0, io.SeekCurrent); err == nil && h.Typeflag == tar.TypeReg {
 			l.members[path.Clean(h.Name)] = io.NewSectionReader(whole, at, h.Size)

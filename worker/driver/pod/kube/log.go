@@ -22,8 +22,8 @@ import (
 // that when it is full. `kubectl logs` shows only that file. Its lines go with the container's records, and the last
 // ones with CRIU's images.
 
-// mostLog is how many bytes of a log move at once. It is the kubelet's default size.
-const mostLog = 10 << 20
+// maxLog is how many bytes of a log move at once. It is the kubelet's default size.
+const maxLog = 10 << 20
 
 // logMark says how far a log has been sent.
 type logMark struct {
@@ -59,7 +59,7 @@ func linesOf(path string, after logMark) ([]byte, logMark, error) {
 	if inode := info.Sys().(*syscall.Stat_t).Ino; inode != after.Inode {
 		after = logMark{Inode: inode}
 	}
-	from := max(after.End, info.Size()-mostLog)
+	from := max(after.End, info.Size()-maxLog)
 	b, err := io.ReadAll(io.NewSectionReader(f, from, max(0, info.Size()-from)))
 	b = b[:bytes.LastIndexByte(b, '\n')+1]
 	next := logMark{after.Inode, from + int64(len(b))}

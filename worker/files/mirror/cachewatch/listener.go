@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// mostFiles is how many files a process can watch.
-	mostFiles = 1 << 16
+	// maxFiles is how many files a process can watch.
+	maxFiles = 1 << 16
 	// The ring holds 170,000 events: enough for 6 GB a second in single pages.
 	ringSize   = 8 << 20
 	drainEvery = 100 * time.Millisecond
@@ -91,7 +91,7 @@ func releaseLocked() {
 
 func (l *listener) start() (err error) {
 	for into, spec := range map[**ebpf.Map]*ebpf.MapSpec{
-		&l.watched:   {Type: ebpf.Hash, KeySize: 16, ValueSize: 1, MaxEntries: mostFiles, Flags: unix.BPF_F_NO_PREALLOC},
+		&l.watched:   {Type: ebpf.Hash, KeySize: 16, ValueSize: 1, MaxEntries: maxFiles, Flags: unix.BPF_F_NO_PREALLOC},
 		&l.ring:      {Type: ebpf.RingBuf, MaxEntries: ringSize},
 		&l.overflows: {Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1},
 	} {

@@ -18,8 +18,8 @@ var ofStamps = []tracepoint{
 	{"ctime_xchg_skip", stamped, 0, "inode"},
 }
 
-// mostStamped bounds how many inodes are collected between two calls of Take.
-const mostStamped = 1 << 18
+// maxStamped bounds how many inodes are collected between two calls of Take.
+const maxStamped = 1 << 18
 
 // Stamps collects the inodes of one file system whose ctime the kernel sets, for whichever process and under whichever
 // name. An event may come just before stat(2) shows the time. Of a new file only the directory is reported.
@@ -91,7 +91,7 @@ func (s *Stamps) Take() (inodes map[uint64]bool, complete bool) {
 }
 
 func (s *Stamps) addLocked(inode uint64) {
-	if len(s.inodes) == mostStamped {
+	if len(s.inodes) == maxStamped {
 		s.inodes = nil
 	}
 	if s.inodes != nil {

@@ -33,7 +33,7 @@ func TestStampsSayWhenSomeAreMissing(t *testing.T) {
 		"they are too many": s.addLocked,
 	} {
 		s.listener.mu.Lock() // nobody drains the ring
-		for i := range uint64(mostStamped + 1) {
+		for i := range uint64(maxStamped + 1) {
 			do(i)
 		}
 		s.listener.mu.Unlock()
