@@ -15,7 +15,7 @@ import (
 )
 
 // forbidden lists imports that would bend the architecture: a package below the first path may not import one below the
-// second.
+// second, unless that is one of the APIs.
 var forbidden = []struct{ from, to, why string }{
 	{"internal", "drover/cmd", "leaves know nobody"},
 	{"internal", "drover/coordinator", "leaves know nobody"},
@@ -29,11 +29,9 @@ var forbidden = []struct{ from, to, why string }{
 	{"engine", "drover/coordinator", "the engine knows no cluster"},
 	{"transfer", "drover/coordinator", "the wire knows no cluster"},
 	{"coordinator", "drover/engine/criu", "a coordinator never touches a tree"},
-	{"coordinator", "drover/worker/move", "the coordinator reaches workers through worker/api only"},
 	{"coordinator", "drover/worker", "the coordinator reaches workers through worker/api only"},
-	{"coordinator", "drover/worker/service", "the coordinator reaches workers through worker/api only"},
-	{"worker", "drover/coordinator/record", "a worker knows the coordinator's api only"},
-	{"worker", "drover/coordinator/moves", "a worker knows the coordinator's api only"},
+	{"worker", "drover/coordinator", "a worker knows the coordinator's api only"},
+	{"", "drover/testenv", "the product needs no test support"},
 	{"coordinator", "drover/views", "a view is a client of the cluster"},
 	{"worker", "drover/views", "a view is a client of the cluster"},
 	{"internal", "drover/client", "leaves know nobody"},
@@ -56,7 +54,9 @@ func TestImportsFollowTheArchitecture(t *testing.T) {
 				if strings.HasSuffix(file, "_test.go") && r.from != "engine" && r.from != "transfer" {
 					continue
 				}
-				if below(dir, r.from) && below(path, r.to) && !(r.from == "" && below(dir, "cmd")) {
+				isOwn := below("drover/"+dir, r.to)
+				isAPI := strings.HasSuffix(path, "/api") && (r.from == "coordinator" || r.from == "worker")
+				if below(dir, r.from) && below(path, r.to) && !isOwn && !isAPI {
 					t.Errorf("%s imports %s: %s", file, path, r.why)
 				}
 			}

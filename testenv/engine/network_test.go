@@ -18,7 +18,7 @@ import (
 	"drover/engine/criu"
 	"drover/engine/filler"
 	"drover/internal/model/migration"
-	"drover/testenv/workertest"
+	workernet "drover/worker/network"
 )
 
 // talker talks to itself over its own loopback: a child gives back all that it is sent, in order; and one connection is always half
@@ -187,8 +187,7 @@ func (v *netTree) restore(t *testing.T, e *criu.Engine, dumped engine.DumpReques
 		t.Fatal(err)
 	}
 	ns, lo := fmt.Sprintf("/proc/self/fd/%d", v.network.Fd()), netip.MustParseAddr("127.0.0.1")
-	lift, err := workertest.Fence(t.Context(), ns, lo) // as drover's hosts do
-	must(t, err)
+	must(t, workernet.Fence(t.Context(), ns, lo)) // as drover's hosts do
 	h, err := e.Restore(t.Context(), engine.RestoreRequest{
 		Images: dumped.Images, Options: dumped.Options, Cgroup: v.tree.Cgroup, Lazy: dumped.Lazy, Inherit: map[string]*os.File{"n": v.network},
 	})
@@ -200,7 +199,7 @@ func (v *netTree) restore(t *testing.T, e *criu.Engine, dumped engine.DumpReques
 	}
 	_, err = h.Commit(t.Context())
 	must(t, err)
-	must(t, lift())
+	must(t, workernet.Unfence(t.Context(), ns, lo))
 }
 
 // A dump that is refused in the freeze lets the tree go on before its network is unlocked: no call of it fails for that.

@@ -7,10 +7,10 @@ var switchedFaults = []switched{
 	// The race took about 600 orders to happen. So the first three edits widen it: a move overlooks a protection until that
 	// has a point, and the point waits a while for a move and its dump. The others take the defences away.
 	{"a restore point thaws the source of a move", []edit{
-		{"worker/protection/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.said.Newest.IsZero() {"},
-		{takers, "\town := &turn{", "\tfor i := 0; FAULT && t.First() && i < 400 && !t.e.Record().IsSource(); i++ { time.Sleep(10 * time.Millisecond) }\n\town := &turn{"},
-		{takers, "\tvar m snapshot.Manifest\n", "\tfor FAULT && t.e.Record().IsSource() && !freezer.Frozen(t.Record.Place.Cgroup) { time.Sleep(10 * time.Millisecond) }\n" +
-			"\tif FAULT && t.e.Record().IsSource() { time.Sleep(500 * time.Millisecond) }\n\tvar m snapshot.Manifest\n"},
+		{"worker/protection/guard.go", "if w.name != name {", "if w.name != name || FAULT && w.status.Newest.IsZero() {"},
+		{takers, "\town := &turn{", "\tfor i := 0; FAULT && t.First() && i < 400 && !t.svc.Record().IsSource(); i++ { time.Sleep(10 * time.Millisecond) }\n\town := &turn{"},
+		{takers, "\tvar m snapshot.Manifest\n", "\tfor FAULT && t.svc.Record().IsSource() && !freezer.Frozen(t.Record.Place.Cgroup) { time.Sleep(10 * time.Millisecond) }\n" +
+			"\tif FAULT && t.svc.Record().IsSource() { time.Sleep(500 * time.Millisecond) }\n\tvar m snapshot.Manifest\n"},
 		{"worker/service/dump_interrupted.go", "MayChange(what); err != nil {", "MayChange(what); err != nil && !FAULT {"},
 		{"worker/keeper/holder.go", `if holder == "" || `, `if FAULT || holder == "" || `},
 		{"worker/move/live_hold.go", "\ts := l.src\n", "\tif FAULT { return }\n\ts := l.src\n"}},
@@ -30,7 +30,7 @@ var switchedFaults = []switched{
 		drawing{"cache", "^update: .*env|^cluster restore: 7s", 2,
 			`^0s cluster.*;[45]\d\dms update[^;]*\d;`, "60s"}, "9: cache runs with .* and its spec has"},
 	{"an unknown end counts as finished", []edit{{restartEnds, "workload.End {\n\tif !exit.Known {", "workload.End {\n\tif !exit.Known && !FAULT {"},
-		{"worker/service/startup.go", "\trc.afterSoftRebootLocked(ctx, e)\n", "\tif !FAULT { rc.afterSoftRebootLocked(ctx, e) }\n"}},
+		{"worker/service/startup.go", "\tsvc.afterSoftRebootLocked(ctx)\n", "\tif !FAULT { svc.afterSoftRebootLocked(ctx) }\n"}},
 		drawing{"memo", "^soft-reboot: @|^crash: memo with", 2,
 			`^0s soft.*crash`, "60s"}, "3: health is ok, and memo does not answer; it is exited"},
 	{"a cold move stops a dependent unit", []edit{
@@ -38,7 +38,7 @@ var switchedFaults = []switched{
 		drawing{"web,store", "^migrate: .*alone", 1,
 			`cold;`, "60s"}, "3: health is ok, and web does not answer; it is exited"},
 	{"a cold move kills a program that could not save", []edit{{"worker/service/move_cold_stop.go", "if err := src.stopAndWait(ctx, r); err != nil {",
-		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, stops.ErrStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
+		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, errStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
 		drawing{"draft", "^full-disk: @draft data|^migrate: draft --to ~draft --mode cold$", 2, // a full state disk ends the move before the stop
 			`^0s full-disk[^;]*7s;[1-3]\d\dms migrate.*cold;`, "3m"}, "2: draft has lost"},
 	{"a maintenance causes a failover", []edit{{"coordinator/recovery/outages.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},

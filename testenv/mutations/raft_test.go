@@ -36,6 +36,6 @@ var raftBreakages = []breakage{
 	{"raft: Raft confirms the leader", []edit{{raftLead, "\tbefore := n.transport.sent.Load()\n",
 		"\tbefore := uint64(0)\n\tif err := n.raft.VerifyLeader().Error(); true {\n\t\treturn n.notLeader(err)\n\t}\n"}}, raftTests + "ConfirmedOnly"},
 	{"raft: Raft transfers the lead", []edit{{"coordinator/consensus/members.go", "n.handOver(ctx, func(name string) bool { return name == p.Name })",
-		"wait(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(p.Name), p.raft()))"}}, raftTests + "Interrupted"},
+		"awaitFuture(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(p.Name), p.raft()))"}}, raftTests + "Interrupted"},
 	{"raft: a leader whose disk hangs stays", []edit{{raftLead, "if !n.Leads() || n.store", "if true || n.store"}}, raftTests + "DiskHangs"},
 }

@@ -45,8 +45,8 @@ var serviceBreakages = []breakage{
 	{"service: held output starts on the owner's disk", []edit{{lives, " && (w.Protection == nil || !w.Protection.HoldOutput)", ""}}, "./coordinator/services"},
 	{"service: the record never learns of the next tree", []edit{
 		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},
-		{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}}, serviceSim},
-	{"service: a late report hides an end for ever", []edit{{lives, " && now.Sub(w.Since).Abs() <= Late", ""}}, "./coordinator/services"},
+		{lives, "w.Life != record.Started && now.Sub(w.Since) > status.ReportDelay", "false"}}, serviceSim},
+	{"service: a late report hides an end for ever", []edit{{lives, " && now.Sub(w.Since).Abs() <= status.ReportDelay", ""}}, "./coordinator/services"},
 	{"service: an end of an earlier epoch is a proof", []edit{{lives, "end.Armed, st.End = true, &end", "st.End = &end"}}, "./coordinator/services"},
 	{"service: a target does not hand its tree to the supervisor", []edit{{programs, "endTarget  = Program{DropImages}", "endTarget  = Program{}"}}, serviceSim},
 	{"service: a source is not disarmed", []edit{{programs, "Copying  = Program{Disarm, Copy}", "Copying  = Program{Copy}"}}, serviceSim},

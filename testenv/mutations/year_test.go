@@ -56,12 +56,12 @@ var oldFaults = []breakage{
 		{restartBoot, "s.Tree == workload.Lost || wasRestarting || s.IsUnit", "s.Tree == workload.Lost"}},
 		scripted("db", "reboots")}, // it is protected, so only drover starts it after a boot
 	{"a service lacks its address after a boot", []edit{
-		{"worker/service/follow_next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
+		{"worker/service/follow_next.go", "fo.takeAddress(ctx, r.Spec)", "error(nil)"},
 		{"worker/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{
 		{wholePoints, "if !r.Spec.IsContainer() {", "if false {"},
-		{wholePoints, "\tm.Setup, m.Contents = ", "\tif true {\n\t\treturn nil\n\t}\n\tm.Setup, m.Contents = "},
+		{wholePoints, "\tm.Setup = ", "\tif true {\n\t\treturn nil\n\t}\n\tm.Setup = "},
 	},
 		scripted("job", "others-patched")}, // CRIU itself saves a program that was replaced on its own host
 	{"a stored point is never read", []edit{{"worker/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
@@ -73,7 +73,7 @@ var oldFaults = []breakage{
 		drawn("job", "ok-to-stop|label.*|operator.*|host.keep|group.rm|cluster.unmanaged")},
 	{"a restart ends an adopted workload", []edit{
 		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},
-		{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}},
+		{lives, "w.Life != record.Started && now.Sub(w.Since) > status.ReportDelay", "false"}},
 		drawn("box", "service-restart|ok-to-stop")},
 	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "rm|cordon")},
 	{"a crash is not restarted, and raises no alarm", []edit{

@@ -114,9 +114,9 @@
 //	# encrypted points
 //	go test ./worker/service ./coordinator -run 'AnEncryptedPoint|TheKeyOfPoints'
 //	# leftovers
-//	go test ./worker/internal/... ./worker/move -run 'WhatAWorkloadLeaves|NothingSecret|JournalForgets'
+//	go test ./worker/... -run 'WhatAWorkloadLeaves|NothingSecret|JournalForgets'
 //	# ownership
-//	go test ./worker/service ./worker/internal/... -run 'ABadCheckpoint|WhoOwns|NobodyElse|LeadsNowhere'
+//	go test ./worker/... -run 'ABadCheckpoint|WhoOwns|NobodyElse|LeadsNowhere'
 //	# drover dev, terminals
 //	go test ./cmd/drover/... -run 'DevTrusts|DoesNotSteer|KeepsItsColours'
 //	# exec, cp

@@ -32,6 +32,8 @@ var coreTests = testList{
 	"worker/doctor":        nil,
 	"worker/probe":         nil,
 	"worker/keeper/pid1":   nil,
+
+	"worker/network/firewall": {"TestALostProbeRefusesItsPortOnce", "TestWhatFollowsFromADifferenceAndTheDecisionsAboutIt"},
 }
 
 // raceTests run with the race detector in `make e2e`. Their packages have the flag -races for that. `make test` runs

@@ -53,7 +53,7 @@ func TestEveryCodeHasAMeaning(t *testing.T) {
 }
 
 // TestEveryCodeIsDecidedAndTested holds that each code is used, and that each package that uses one has a test that names it.
-// For an internal package, a test of the package that it belongs to also counts.
+// For a part of the coordinator, the tests of whole coordinators also count.
 func TestEveryCodeIsDecidedAndTested(t *testing.T) {
 	used, tested := map[string]map[string]bool{}, map[string]bool{} // constants by package; "package constant"
 	uses := regexp.MustCompile(`\breason\.([A-Z]\w*)`)
@@ -92,6 +92,9 @@ func TestEveryCodeIsDecidedAndTested(t *testing.T) {
 		}
 		for dir := range used[name] {
 			above, _, _ := strings.Cut(strings.TrimPrefix(dir, "../../../"), "/internal/")
+			if strings.HasPrefix(above, "coordinator/") {
+				above = "coordinator"
+			}
 			if !tested[dir+" "+name] && !tested["../../../"+above+" "+name] {
 				t.Errorf("%s uses %s, and no test there names it", dir, code)
 			}
