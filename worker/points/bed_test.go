@@ -137,15 +137,23 @@ func newBed(t *testing.T, hosts ...string) *bed {
 			return here, nil
 		},
 	}
+	b.startGuard()
+	t.Cleanup(func() { b.guard.Close(); b.serving.Wait() })
+	return b
+}
+
+// startGuard gives the bed a guard without orders, as a worker has after its start.
+func (b *bed) startGuard() {
+	if b.guard != nil {
+		b.guard.Close()
+	}
 	b.guard = NewSchedule(ScheduleConfig{
-		Log:   log,
+		Log:   b.cfg.Log,
 		Taker: func(ctx context.Context, name string) (Taker, error) { return b.cfg.Taker(ctx, name) },
 		Dial: func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
 			return b.pauses.dial(func() (net.Conn, error) { return b.cfg.Dial(ctx, to, sent) })
 		},
 	})
-	t.Cleanup(func() { b.guard.Close(); b.serving.Wait() })
-	return b
 }
 
 func (b *bed) open(host, dir string, log *slog.Logger) {

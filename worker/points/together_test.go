@@ -37,6 +37,7 @@ func newGroup(b *bed, to map[string]string) *together {
 			return g.fails[name]
 		}}, nil
 	}
+	b.startGuard()
 	return g
 }
 

@@ -12,7 +12,7 @@ import (
 // errNotBegun means that no point was started, so the next can still be incremental.
 var errNotBegun = errors.New("no host takes a point")
 
-// point takes a point and sends it to its hosts; see Delivery.Send. The caller holds w.hands.
+// point takes a point and sends it to its hosts; see Delivery.Send. The caller holds w.taking.
 func (g *Guard) point(ctx context.Context, w *guarded, order workerapi.Protection, with *barrier.Party) (taken points.Taken, sent int64, err error) {
 	delivery, err := w.sender.Offer(ctx, order)
 	if errors.Is(err, points.ErrNeedsAll) {
