@@ -21,7 +21,7 @@ var aboutStarts = []string{"clients", "cold", "container", "service manager", "s
 // ofTargets are the checks that only a target makes. checkColdTarget chooses among them.
 var ofTargets = []string{"address", "capabilities", "cpu", "criu", "directories", "disk", "hardening", "kernel", "name", "pids", "ports", "root", "users"}
 
-// checksInSource returns the name of every check that this package's code makes.
+// checksInSource returns the name of every check that the doctor makes, with those of units.
 func checksInSource(t *testing.T) []string {
 	found := map[string]bool{workerapi.CheckClients: true, workerapi.CheckCold: true, workerapi.CheckSet: true, workerapi.CheckPause: true}
 	add := func(e ast.Expr) {
@@ -40,9 +40,11 @@ func checksInSource(t *testing.T) []string {
 		id, ok := e.(*ast.Ident)
 		return ok && slices.Contains(names, id.Name)
 	}
-	paths, _ := filepath.Glob("*.go")
-	topics, _ := filepath.Glob("*/*.go")
-	paths = append(paths, topics...)
+	var paths []string
+	for _, pattern := range []string{"*.go", "check/*.go", "../driver/unit/check_*.go"} {
+		matches, _ := filepath.Glob(pattern)
+		paths = append(paths, matches...)
+	}
 	for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 		if err != nil {

@@ -21,7 +21,7 @@ func TestTheLeastIsTheSameEverywhere(t *testing.T) {
 		return string(text)
 	}
 	var given []string
-	for line := range strings.Lines(read("../../../../configs/systemd/drover-worker-least.conf")) {
+	for line := range strings.Lines(read("../../configs/systemd/drover-worker-least.conf")) {
 		if set, ok := strings.CutPrefix(line, "CapabilityBoundingSet="); ok {
 			given = append(given, strings.Fields(set)...)
 		}
@@ -33,7 +33,7 @@ func TestTheLeastIsTheSameEverywhere(t *testing.T) {
 		t.Errorf("the drop-in gives %v\nthe doctor asks for %v", given, asked)
 	}
 	explained := map[string]bool{}
-	for line := range strings.Lines(read("../../../../docs/security.md")) {
+	for line := range strings.Lines(read("../../docs/security.md")) {
 		cells := strings.Split(line, "|")
 		if len(cells) == 5 && strings.HasPrefix(cells[1], " `CAP_") {
 			for name := range strings.SplitSeq(strings.TrimSpace(cells[1]), ", ") {
