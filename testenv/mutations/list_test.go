@@ -14,8 +14,8 @@ type breakage struct {
 
 const (
 	next      = "coordinator/moves/decide.go"
-	proof     = "coordinator/moves/drive_proof.go"
-	stays     = "coordinator/moves/drive_stays.go"
+	proof     = "coordinator/moves/decide_proof.go"
+	stays     = "coordinator/moves/decide_stays.go"
 	steps     = "coordinator/record/migrations.go"
 	table     = "internal/model/migration/table.go"
 	programs  = "worker/move/rules/programs.go"

@@ -12,7 +12,7 @@ var switchedFaults = []switched{
 		{takers, "\tvar m snapshot.Manifest\n", "\tfor FAULT && t.svc.Record().IsSource() && !freezer.Frozen(t.Record.Place.Cgroup) { time.Sleep(10 * time.Millisecond) }\n" +
 			"\tif FAULT && t.svc.Record().IsSource() { time.Sleep(500 * time.Millisecond) }\n\tvar m snapshot.Manifest\n"},
 		{"worker/service/dump_interrupted.go", "MayChange(what); err != nil {", "MayChange(what); err != nil && !FAULT {"},
-		{"worker/keeper/holder.go", `if holder == "" || `, `if FAULT || holder == "" || `},
+		{"worker/keeper/dump_owner.go", `if holder == "" || `, `if FAULT || holder == "" || `},
 		{"worker/move/live_hold.go", "\ts := l.src\n", "\tif FAULT { return }\n\ts := l.src\n"}},
 		drawing{"db", "^migrate: .*1s$|^protect: .*detach", 45,
 			`by eve`, "60s"}, "1: db executes on"},

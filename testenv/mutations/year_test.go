@@ -36,7 +36,7 @@ func scripted(cast, name string) string {
 }
 
 const (
-	wholePoints = "worker/snapshot/save_whole.go"
+	wholePoints = "worker/snapshot/save_portable.go"
 	supervisors = "worker/driver/supervisor/"
 )
 

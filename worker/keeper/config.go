@@ -46,7 +46,7 @@ func (d Dir) state() string  { return filepath.Join(string(d), "state.json") }
 // Client.Undo.
 func (d Dir) dump() string { return filepath.Join(string(d), "dump") }
 
-// holder returns the path of a link whose target is the id of the move that has made the last dump; see holder.go.
+// holder returns the path of a link whose target is the id of the move that has made the last dump; see dump_owner.go.
 func (d Dir) holder() string { return filepath.Join(string(d), "holder") }
 
 // lock returns the path of the file that the living keeper locks, which allows one keeper per directory.

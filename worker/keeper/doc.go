@@ -5,7 +5,7 @@
 // disconnect never counts as a decision. If a keeper dies, the tree survives and the worker starts another keeper.
 //
 // A keeper makes no decisions and knows nothing of other hosts. Of a move it knows only the id, so that nobody else can
-// end its hold (holder.go). It stores only the tree's state, in its run directory. Client and Spawn are the worker's
+// end its hold (dump_owner.go). It stores only the tree's state, in its run directory. Client and Spawn are the worker's
 // side, Main is the process's entry point, protocol.go defines the messages, and setup.go prepares and executes the
 // tree's command.
 //
