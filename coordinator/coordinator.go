@@ -52,10 +52,10 @@ type Config struct {
 	// RecoveryKey, if not "", becomes the cluster's unless the record has one.
 	RecoveryKey recoverykey.Public
 
-	Protocol  int                                                   // the one that it speaks; 0 is protocol.Current; for tests
-	Dial      link.DialFunc                                         // nil is TCP
-	Heartbeat time.Duration                                         // see consensus.Config
-	Workers   func(pool *link.Pool, h record.Host) workerapi.Worker // nil reaches the host over the pool; for tests
+	Protocol  int                                                  // the one that it speaks; 0 is protocol.Current; for tests
+	Dial      link.DialFunc                                        // nil is TCP
+	Heartbeat time.Duration                                        // see consensus.Config
+	Workers   func(pool *link.Pool, h record.Host) workerapi.Calls // nil reaches the host over the pool; for tests
 }
 
 // Coordinator is the coordinator daemon. Run starts it, and it serves API to authorized callers.

@@ -32,10 +32,10 @@ type world struct {
 	died    map[string]string    // workload → the host on which a signal ended it
 	started map[string]time.Time // workload → when its tree began; hosts report that if a test has made the map
 	faults  []*fault
-	twice   bool                               // every call is delivered twice
-	history []string                           // verdicts and runs, in order
-	stale   []string                           // workloads that map replaced files
-	serve   func(*fakeWorker) workerapi.Worker // if set, it adds calls to each new host
+	twice   bool                              // every call is delivered twice
+	history []string                          // verdicts and runs, in order
+	stale   []string                          // workloads that map replaced files
+	serve   func(*fakeWorker) workerapi.Calls // if set, it adds calls to each new host
 	changed chan struct{}
 	trust   pki.Trust // the cluster's, by which permits to send points are checked
 }
@@ -190,7 +190,7 @@ type fakeWorker struct {
 	calls      []string
 }
 
-var _ workerapi.Worker = (*fakeWorker)(nil)
+var _ workerapi.Calls = (*fakeWorker)(nil)
 
 // call runs f with the world locked, between the faults.
 func call[T any](h *fakeWorker, name string, f func() (T, error)) (T, error) {

@@ -103,7 +103,7 @@ func (f *manyHosts) measureRest(outside func(func())) {
 // measureCommands counts both ends of what a command asks: who leads, and then the call itself.
 func (f *manyHosts) measureCommands() {
 	t, ctx, leader := f.t, f.t.Context(), f.leader()
-	leader.Coordinator.cfg.Workers = func(_ *link.Pool, h record.Host) workerapi.Worker { return f.hosts[h.Name] }
+	leader.Coordinator.cfg.Workers = func(_ *link.Pool, h record.Host) workerapi.Calls { return f.hosts[h.Name] }
 	c := f.api(leader.cfg.Name)
 	command := func(name string, want int, ask func() int) {
 		runtime.GC() // of the model hosts' garbage

@@ -39,10 +39,10 @@ type manyHosts struct {
 }
 
 type modelHost struct {
-	workerapi.Worker // the other calls are not made
-	id               *pki.Identity
-	hb               api.Heartbeat
-	exited           atomic.Bool // its first workload
+	workerapi.Calls // the other calls are not made
+	id              *pki.Identity
+	hb              api.Heartbeat
+	exited          atomic.Bool // its first workload
 }
 
 func (h *modelHost) Host(context.Context) (workerapi.HostFacts, error) { return h.hb.Facts, nil }

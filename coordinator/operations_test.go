@@ -84,7 +84,7 @@ func onShop(verb api.Verb) api.OperationRequest {
 // withShop makes the hosts alpha and beta, and carries some operations out.
 func (c *cluster) withShop(before ...api.OperationRequest) {
 	c.t.Helper()
-	c.world.serve = func(h *fakeWorker) workerapi.Worker { return operable{h} }
+	c.world.serve = func(h *fakeWorker) workerapi.Calls { return operable{h} }
 	c.world.started = map[string]time.Time{}
 	c.addHost("alpha")
 	c.addHost("beta")

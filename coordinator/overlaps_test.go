@@ -65,7 +65,7 @@ func TestAMoveYieldsToAnOrderThatCameWhileItWasChecked(t *testing.T) {
 		for when, after := range map[string]time.Duration{"before": 0, "after": check + time.Millisecond} {
 			t.Run(name+" ends "+when+" the check", func(t *testing.T) {
 				inBubble(t, 1, func(t *testing.T, c *cluster) {
-					c.world.serve = func(h *fakeWorker) workerapi.Worker { return lateWorker{restarter{fakeWorker: h}, after} }
+					c.world.serve = func(h *fakeWorker) workerapi.Calls { return lateWorker{restarter{fakeWorker: h}, after} }
 					c.addHost("alpha")
 					c.addHost("beta").judgeFor = check
 					must(c.any().Run(t.Context(), api.RunRequest{Spec: spec, Host: "alpha"}))(t)
@@ -87,7 +87,7 @@ func TestAMoveYieldsToAnOrderThatCameWhileItWasChecked(t *testing.T) {
 
 func TestAServiceIsNotReleasedWhileItsRestoreElsewhereIsInDoubt(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
-		c.world.serve = func(h *fakeWorker) workerapi.Worker { return lateWorker{restarter{fakeWorker: h}, 0} }
+		c.world.serve = func(h *fakeWorker) workerapi.Calls { return lateWorker{restarter{fakeWorker: h}, 0} }
 		c.addHost("alpha")
 		c.addHost("beta")
 		spec := workload.Spec{Name: "redis", Kind: workload.Adopt, Find: workload.Find{Unit: "redis.service"}}

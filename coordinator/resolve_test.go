@@ -214,7 +214,7 @@ func (sourceKeeper) KeepSource(context.Context, migration.ID, migration.Epoch) e
 // endsOnItsFiles is a migration of redis whose tree was killed on beta soon after its move, with a volume that alpha sees too.
 func (c *cluster) endsOnItsFiles(files workerapi.FilesState) migration.ID {
 	c.t.Helper()
-	c.world.serve = func(h *fakeWorker) workerapi.Worker { return sourceKeeper{h} }
+	c.world.serve = func(h *fakeWorker) workerapi.Calls { return sourceKeeper{h} }
 	c.addHost("alpha")
 	beta := c.addHost("beta")
 	spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Volumes: []workload.Volume{{Host: "/srv/nfs", Inside: "/data", Shared: true}}}

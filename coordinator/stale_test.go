@@ -28,7 +28,7 @@ func (h *fakeWorker) Stale(context.Context) (map[string][]string, error) {
 	})
 }
 
-func (h *fakeWorker) served() workerapi.Worker {
+func (h *fakeWorker) served() workerapi.Calls {
 	if h.world.serve == nil {
 		return h
 	}
@@ -56,7 +56,7 @@ func (r restarter) Restart(_ context.Context, name string, _ time.Duration) (wor
 
 // withStale has workloads on alpha that all map replaced files, and begins a maintenance that brings them back there.
 func (c *cluster) withStale(restart bool, names ...string) {
-	c.world.stale, c.world.serve = slices.Clone(names), func(h *fakeWorker) workerapi.Worker { return restarter{fakeWorker: h} }
+	c.world.stale, c.world.serve = slices.Clone(names), func(h *fakeWorker) workerapi.Calls { return restarter{fakeWorker: h} }
 	c.withHosts("alpha", "beta", "gamma")
 	for _, name := range append(names, "fresh") {
 		c.run(name, "alpha")

@@ -23,7 +23,7 @@ func TestAnUpdateThatTheLeaderCannotFinishIsReportedUntilItEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, 1, func(t *testing.T, c *cluster) {
-				c.world.serve = func(h *fakeWorker) workerapi.Worker { return lateWorker{restarter{fakeWorker: h}, 0} }
+				c.world.serve = func(h *fakeWorker) workerapi.Calls { return lateWorker{restarter{fakeWorker: h}, 0} }
 				alpha := c.addHost("alpha")
 				c.run("redis", "alpha")
 				c.world.fail(fault{host: "alpha", call: "Update", times: 1, err: errs.New(errs.Failed, "no space left")})

@@ -35,7 +35,7 @@ import (
 	"drover/worker/service"
 )
 
-// Agent is a worker. It implements workerapi.Worker; service adds the other calls of the API.
+// Agent is a worker. It answers most calls of workerapi.Calls, and apiServer adds the others.
 type Agent struct {
 	workloadCalls
 	*move.Registry

@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Open implements workerapi.Worker. Like Checkpoint it waits for the engine's first probe here, so that it does not do
+// Open implements workerapi.Calls. Like Checkpoint it waits for the engine's first probe here, so that it does not do
 // so while holding the workload's lock.
 func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.SessionState, error) {
 	if err := a.engine.await(ctx); err != nil {
@@ -31,7 +31,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 	return a.Registry.Open(ctx, req)
 }
 
-// Checkpoint implements workerapi.Worker.
+// Checkpoint implements workerapi.Calls.
 func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	if err := a.engine.await(ctx); err != nil {
 		return workerapi.CheckpointReport{}, errs.New(errs.KindOf(err), "checkpoint service %s: %w", name, err)
@@ -39,7 +39,7 @@ func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migratio
 	return a.workloadCalls.Checkpoint(ctx, name, dir, final)
 }
 
-// Cede implements workerapi.Worker.
+// Cede implements workerapi.Calls.
 func (a *Agent) Cede(ctx context.Context, name string) error {
 	return a.services.Relinquish(ctx, name)
 }

@@ -31,7 +31,7 @@ func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 	return a.Host(ctx)
 }
 
-// Host implements workerapi.Worker. It waits only briefly for the engine, because a silent host is declared lost along
+// Host implements workerapi.Calls. It waits only briefly for the engine, because a silent host is declared lost along
 // with its trees.
 func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: a.cfg.Version, Format: protocol.Current, CPUs: runtime.NumCPU(), Started: a.started}

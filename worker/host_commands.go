@@ -10,7 +10,7 @@ import (
 	"drover/worker/driver/supervisor"
 )
 
-// Command implements workerapi.Worker.
+// Command implements workerapi.Calls.
 func (a *Agent) Command(_ context.Context, order workerapi.CommandOrder) (workerapi.CommandState, error) {
 	if order.Check {
 		return workerapi.CommandState{}, a.takesCommands()

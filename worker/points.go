@@ -51,7 +51,7 @@ func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Tr
 	return a.dial(ctx, link.ChannelPoints, to.Peer, t, to.Permit)
 }
 
-// Protect implements workerapi.Worker.
+// Protect implements workerapi.Calls.
 func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
 	if err := a.services.HoldOutput(ctx, name, p.Hold != 0); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection
 	return a.guard.Protect(name, p)
 }
 
-// Unprotect implements workerapi.Worker.
+// Unprotect implements workerapi.Calls.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
 	took := a.guard.Status(name) != nil || a.services.HoldsOutput(name) // only the latter outlasts a worker's restart
 	if err := a.services.HoldOutput(ctx, name, false); err != nil {
@@ -76,12 +76,12 @@ func (a *Agent) Unprotect(ctx context.Context, name string) error {
 	return a.services.Unprotected(ctx, name)
 }
 
-// Points implements workerapi.Worker.
+// Points implements workerapi.Calls.
 func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error) {
 	return a.pointStore.WithTrials(name, a.pointStore.Points(name)), nil
 }
 
-// DropPoints implements workerapi.Worker.
+// DropPoints implements workerapi.Calls.
 func (a *Agent) DropPoints(ctx context.Context, name string) error {
 	return a.pointStore.Drop(ctx, name)
 }
@@ -90,7 +90,7 @@ func (a *Agent) DropPoints(ctx context.Context, name string) error {
 // and the restore waits for its full result.
 const atOnce = 20 * time.Millisecond
 
-// Holder implements workerapi.Worker.
+// Holder implements workerapi.Calls.
 func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (string, error) {
 	prefix, err := netip.ParsePrefix(at.Address)
 	if err != nil {
@@ -106,13 +106,13 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 	return who, err
 }
 
-// MovePoints implements workerapi.Worker.
+// MovePoints implements workerapi.Calls.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
 	key := *cmp.Or(m.Key, new(keyring.Secret))
 	return a.pointStore.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
 }
 
-// Workloads implements workerapi.Worker.
+// Workloads implements workerapi.Calls.
 func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 	all, err := a.workloadCalls.Workloads(ctx)
 	for i := range all {
@@ -121,7 +121,7 @@ func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 	return all, err
 }
 
-// Restore implements workerapi.Worker. It keeps the restore point unchanged while it is in use.
+// Restore implements workerapi.Calls. It keeps the restore point unchanged while it is in use.
 func (a *Agent) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key keyring.Secret,
 ) (st workload.Status, err error) {
@@ -149,7 +149,7 @@ func (a *Agent) Restore(
 	return st, nil
 }
 
-// Drill implements workerapi.Worker. Unless it is a trial, it first verifies the whole restore point, including data that the drill's probes
+// Drill implements workerapi.Calls. Unless it is a trial, it first verifies the whole restore point, including data that the drill's probes
 // would never read.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	if req.Trial {

@@ -67,7 +67,7 @@ func (a *app) cmdClusterInit() *cobra.Command {
 		n.RecoveryKey = cmp.Or(n.RecoveryKey, filepath.Join(n.ClientDir, "recovery.key"))
 		authority, err := n.Create()
 		if err == nil {
-			err = handOver(n.File, n.Coordinator)
+			err = chownToUnit(n.File, n.Coordinator)
 		}
 		if err != nil {
 			return err

@@ -57,7 +57,7 @@ func (a *app) cmdClusterRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		file, existing := a.joinFile(coordinatorFile)
+		file, existing := a.configPath(coordinatorFile)
 		if r.Coordinator, err = configs.LoadCoordinator(existing, cmd.Flags()); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (a *app) cmdClusterRestore() *cobra.Command {
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
 		if view.RebuildReport, err = a.restoreCoordinator(ctx, r, backup, o); err == nil && !o.DryRun {
-			err = handOver(file, r.Coordinator)
+			err = chownToUnit(file, r.Coordinator)
 		}
 		if err != nil {
 			return err

@@ -64,7 +64,7 @@ func (a *app) cmdJoin() *cobra.Command {
 			case err != nil:
 				return err
 			case membership == setup.IsMember:
-				if err := written.handOver(); err != nil {
+				if err := written.chownToUnit(); err != nil {
 					return err
 				}
 				return a.Show(joinView{m.Role, m.Name, m.Address, written.file, true})
@@ -81,7 +81,7 @@ func (a *app) cmdJoin() *cobra.Command {
 		if err := written.write(reply.Coordinators); err != nil {
 			return err
 		}
-		if err := written.handOver(); err != nil {
+		if err := written.chownToUnit(); err != nil {
 			return err
 		}
 		return a.Show(joinView{m.Role, m.Name, m.Address, written.file, false})
@@ -107,8 +107,8 @@ func (a *app) cmdJoin() *cobra.Command {
 type joinConfig struct {
 	file  string
 	write func(coordinators []string) error
-	// handOver makes the user of the daemon's systemd unit the owner of all written files.
-	handOver func() error
+	// chownToUnit makes the user of the daemon's systemd unit the owner of all written files.
+	chownToUnit func() error
 	// coordinators are the addresses that the configuration has already.
 	coordinators []string
 }
@@ -130,7 +130,7 @@ func (a *app) joiner(cmd *cobra.Command, role string) (m setup.Member, c joinCon
 }
 
 func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, error) {
-	file, existing := a.joinFile(workerFile)
+	file, existing := a.configPath(workerFile)
 	cfg, err := configs.LoadWorker(existing, flags)
 	if err != nil {
 		return setup.Member{}, joinConfig{}, err
@@ -152,7 +152,7 @@ func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, erro
 }
 
 func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, error) {
-	file, existing := a.joinFile(coordinatorFile)
+	file, existing := a.configPath(coordinatorFile)
 	cfg, err := configs.LoadCoordinator(existing, flags)
 	if err != nil {
 		return setup.Member{}, joinConfig{}, err
@@ -165,12 +165,12 @@ func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig,
 		return configs.Write(file, "drover join", &cfg)
 	}
 	m := setup.Member{Role: pki.RoleCoordinator, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir(), AuthorityFile: cfg.AuthorityFile()}
-	return m, joinConfig{file, write, func() error { return handOver(file, cfg) }, []string{cfg.Advertise}}, nil
+	return m, joinConfig{file, write, func() error { return chownToUnit(file, cfg) }, []string{cfg.Advertise}}, nil
 }
 
-// joinFile returns the path of the configuration. existing is the same path if the file exists, and "" otherwise. An
+// configPath returns the path of the configuration. existing is the same path if the file exists, and "" otherwise. An
 // existing file is read, not overwritten.
-func (a *app) joinFile(standard string) (file, existing string) {
+func (a *app) configPath(standard string) (file, existing string) {
 	file = standard
 	if a.config != "" {
 		file = a.config

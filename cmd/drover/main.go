@@ -5,7 +5,7 @@
 // the coordinators do.
 //
 // Each command has a file cmd_*.go. app.go holds the shared state, and help.go generates `drover help` and docs/reference.md.
-// The package client reaches the cluster, and internal/render formats the output.
+// The package client reaches the cluster, and cmd/drover/internal/render formats the output.
 package main
 
 import (

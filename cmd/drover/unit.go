@@ -59,9 +59,9 @@ func startWith(daemon, file string) string {
 	return "drover " + daemon + " --config " + file
 }
 
-// handOver makes the unit's user the owner of a coordinator's configuration and state directory. It does nothing if no
+// chownToUnit makes the unit's user the owner of a coordinator's configuration and state directory. It does nothing if no
 // unit would read them, or if the caller is not root and so created them for itself.
-func handOver(file string, cfg configs.Coordinator) error {
+func chownToUnit(file string, cfg configs.Coordinator) error {
 	u := findUnit("coordinator")
 	standard := file == coordinatorFile && cfg.StateDir == configs.DefaultCoordinator().StateDir
 	if os.Geteuid() != 0 || u == nil || !standard {

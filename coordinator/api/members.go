@@ -20,7 +20,7 @@ type ClusterStatus struct {
 	Term         uint64             `json:"term"`
 	Index        uint64             `json:"index"` // last applied
 	Coordinators []CoordinatorState `json:"coordinators"`
-	Format       int                `json:"format,omitempty"` // of the record, see internal/compat
+	Format       int                `json:"format,omitempty"` // of the record, see internal/protocol
 	// the authority's keys, oldest first; empty before the first rotation
 	Keys []ClusterKey `json:"keys,omitempty"`
 	// UnderWay lists the unfinished migrations that the answering coordinator knows. It is set only without a leader,

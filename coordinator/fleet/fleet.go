@@ -29,14 +29,14 @@ type Fleet struct {
 }
 
 // Reach replaces the network between the leader and its hosts, in tests.
-type Reach func(*link.Pool, record.Host) workerapi.Worker
+type Reach func(*link.Pool, record.Host) workerapi.Calls
 
 // New returns the Fleet of a term that begins now. reach may be nil.
 func New(lead context.Context, n *node.Node, mb *members.Members, reach Reach, now time.Time) *Fleet {
 	return &Fleet{presence: newPresence(now), Lead: lead, node: n, members: mb, reach: reach}
 }
 
-// Learn records the changes from a heartbeat. A refusal means that the record has changed meanwhile; the next heartbeat
+// Learn records changes that follow from what a host has said, mostly in a heartbeat. A refusal means that the record has changed meanwhile; the next heartbeat
 // repeats whatever is still true.
 func (f *Fleet) Learn(ctx context.Context, host string, news []record.Change) {
 	for _, change := range news {

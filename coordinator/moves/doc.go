@@ -11,9 +11,9 @@
 // leader, the drivers query both hosts and continue.
 //
 // Deciding is separate from acting. Next in decide.go is a pure function from a View (the record, both hosts' last
-// reports and the time) to actions. With its parts in drive_*.go, it is the coordinator's whole side of the protocol.
-// driver.go executes the actions, one call per host at a time, and feeds the results into the View. drive_set.go starts
-// and stops the drivers.
+// reports and the time) to actions. With its parts in decide_*.go, it is the coordinator's whole side of the protocol.
+// The driver (driver.go, driver_calls.go) executes the actions, one call per host at a time, and feeds the results into
+// the View. drivers.go watches the record, and starts and stops the drivers.
 //
 // No local timer decides an outcome: a deadline takes effect only through a log entry.
 package moves

@@ -25,7 +25,7 @@ type DriverLog interface {
 
 // DriverHosts reaches workers.
 type DriverHosts interface {
-	Worker(h record.Host) workerapi.Worker
+	Worker(h record.Host) workerapi.Calls
 	// Boot returns the host's last reported boot id, or "" if it has not reported to this leader.
 	Boot(name string) string
 }

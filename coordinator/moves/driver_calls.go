@@ -133,7 +133,7 @@ func (d *driver) watch(ctx context.Context, role migration.Role) {
 }
 
 // worker reaches the host of that role where the record says that it is now.
-func (d *driver) worker(role migration.Role) workerapi.Worker { return d.hosts.Worker(d.host(role)) }
+func (d *driver) worker(role migration.Role) workerapi.Calls { return d.hosts.Worker(d.host(role)) }
 
 func (d *driver) host(role migration.Role) (h record.Host) {
 	d.log.Read(func(s *record.State) {
@@ -189,7 +189,7 @@ func (d *driver) call(a Action) func(context.Context) answer {
 }
 
 // open returns a call that opens a session. The call first inspects the tree, unless admission has done so.
-func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer {
+func (d *driver) open(a Action, w workerapi.Calls) func(context.Context) answer {
 	m, spec, inv := d.view.Migration, d.workload.Spec, d.inventory
 	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove

@@ -76,7 +76,8 @@ func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, wo
 			if f.Verdict != workerapi.NoGo && f.Grade == "" || slices.Contains(said, f) {
 				continue
 			}
-			said, f.Mend = append(said, f), t.Spec.AfterAdoption(f.Mend)
+			said = append(said, f)
+			f.Mend = t.Spec.AfterAdoption(f.Mend)
 			out.Why[t.Spec.Name] = append(out.Why[t.Spec.Name], f)
 		}
 	}
@@ -96,7 +97,8 @@ func (s *set) findingsOf(i, trees int, exam Examination, err error) []workerapi.
 		return exam.otherMembers[i-1].exam.Findings
 	}
 	findings := exam.OwnFindings()
-	for _, m := range exam.otherMembers[trees-1:] {
+	adopted := exam.otherMembers[trees-1:] // otherMembers lacks member 0
+	for _, m := range adopted {
 		for _, f := range m.exam.Findings {
 			if f.Verdict == workerapi.NoGo {
 				f.Member = m.Name

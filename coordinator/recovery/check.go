@@ -29,7 +29,7 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 		workloads = append(workloads, w)
 	}
 	out := []api.RecoverForecast{}
-	taken := rc.room.trial()
+	taken := rc.room.clone()
 	hosts := map[string]string{} // by set: where its first member would go
 	for _, w := range workloads {
 		o := api.RecoverOptions{Point: req.Point, To: req.To}

@@ -34,14 +34,14 @@ type reservation struct {
 
 func newRoom(f *fleet.Fleet) *room { return &room{fleet: f, reserved: map[string]reservation{}} }
 
-// trial returns a copy, whose reservations hold up no recovery.
-func (r *room) trial() *room {
+// clone returns a copy for a forecast. Its reservations hold up no recovery.
+func (r *room) clone() *room {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return &room{fleet: r.fleet, reserved: maps.Clone(r.reserved)}
 }
 
-// taken returns the memory that is reserved on a host.
+// taken returns the memory that is reserved on a host. It drops the reservations that the host's reports include by now.
 func (r *room) taken(host string) (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *room) taken(host string) (bytes int64) {
 		}
 		st, _ := r.fleet.Status(host, name)
 		switch {
-		case one.ended.IsZero():
+		case one.ended.IsZero(): // the recovery is under way, so it counts
 		case st.Filling: // the tree runs, and is still reading its memory
 			r.reserved[name] = reservation{host, one.bytes, time.Now()}
 		case r.fleet.Report(host).At.Sub(one.ended) > reportLag:

@@ -15,6 +15,9 @@ import (
 )
 
 // Options that CRIU neither dumps nor restores, by level. Some are newer than golang.org/x/sys.
+//
+// For an option of TCP connections, also name the kernel's field that holds it in engine/conns/fields.go. Otherwise that
+// package finds that it cannot see the option, and carries no connections.
 var (
 	ofAnySocket = optionsAt(unix.SOL_SOCKET, unix.SO_DEBUG, unix.SO_TIMESTAMP, unix.SO_TIMESTAMPNS, unix.SO_TIMESTAMP_NEW, unix.SO_TIMESTAMPNS_NEW,
 		unix.SO_TIMESTAMPING, unix.SO_RXQ_OVFL, unix.SO_SELECT_ERR_QUEUE, unix.SO_MAX_PACING_RATE, unix.SO_BUSY_POLL, unix.SO_ZEROCOPY,

@@ -93,11 +93,11 @@ type cloneList struct {
 	Thread *image.Thread // nil for the family's process
 	Fork   *image.Fork   // nil unless the task is the first thread of a fork
 
-	start     uint64   // its position in Script.Memory
-	calls     []call   // until finish
-	wants     []uint64 // the result of each call
-	beforeEnd int      // how many calls come before the Gate; all, if it does not wait there
-	checked   int
+	start      uint64   // its position in Script.Memory
+	calls      []call   // until finish
+	wants      []uint64 // the result of each call
+	beforeGate int      // how many calls come before the Gate; all, if it does not wait there
+	checked    int
 }
 
 type call struct {
@@ -142,8 +142,8 @@ func (s *Script) bytes(b []byte) uint64 {
 
 // finish ends a list, adds it to the memory, and returns its address.
 func (s *Script) finish(l *cloneList) uint64 {
-	if l.beforeEnd == 0 {
-		l.beforeEnd = len(l.calls)
+	if l.beforeGate == 0 {
+		l.beforeGate = len(l.calls)
 	}
 	l.start = uint64(len(s.Memory))
 	for _, c := range l.calls {
@@ -167,7 +167,7 @@ func (s *Script) Check(word func(at uint64) uint64, beforeGate bool) (left int, 
 	for _, l := range s.Lists {
 		end := len(l.wants)
 		if beforeGate {
-			end = l.beforeEnd
+			end = l.beforeGate
 		}
 		for ; l.checked < end; l.checked++ {
 			at := l.start + uint64(l.checked)*callSize

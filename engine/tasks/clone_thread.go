@@ -98,7 +98,8 @@ func (s *Script) setFilters(l *cloneList, f *image.Fork) {
 		return
 	}
 	s.setCredentials(l, t, f, 1<<unix.CAP_SYS_ADMIN)
-	l.beforeEnd = len(l.calls)
+	// The fork waits here until a tracer has suspended its filters; see Gate.
+	l.beforeGate = len(l.calls)
 	l.expect(anything, unix.SYS_FUTEX, s.place.Address+Gate, wait, 0)
 	for _, filter := range f.Filters {
 		program := s.words(uint64(len(filter.Code)/instructionSize), s.bytes(filter.Code))

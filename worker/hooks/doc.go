@@ -53,13 +53,12 @@
 //		}
 //	}
 //
-// A file named drover-*.img travels with CRIU's images; a move leaves other files behind. The restoring hook must
-// accept images without the file, which earlier releases write. Give a new file a row among the formats in
-// docs/compatibility.md. `go test ./worker/service -run MovedTreeGoesOn` runs the hooks of every workload in
-// a real move.
+// A file named drover-*.img travels with CRIU's images; a move leaves other files behind. The restoring hook must accept
+// images without the file, which earlier releases write. Give a new file a row among the formats in
+// docs/compatibility.md. `go test ./worker/service -run MovedTreeGoesOn` runs the hooks of every workload in a real move.
 //
-// writeImage and readImage store JSON, as in treestate/gateways.go, and are private to treestate. A driver's hook opens
-// its file below files.Through(req.Images), as in worker/driver/container/hooks.go.
+// writeImage and readImage store JSON, as in worker/driver/treestate_gateways.go, and are private to package driver. A
+// driver's hook opens its file below files.Through(req.Images), as in worker/driver/container/hooks.go.
 //
 // # Timings
 //

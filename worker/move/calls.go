@@ -12,7 +12,7 @@ import (
 	"drover/worker/move/rules"
 )
 
-// Session implements workerapi.Worker.
+// Session implements workerapi.Calls.
 func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -21,7 +21,7 @@ func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.Sess
 	return s.state(), nil
 }
 
-// Watch implements workerapi.Worker.
+// Watch implements workerapi.Calls.
 func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f func(workerapi.Event) error) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -30,7 +30,7 @@ func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f f
 	return s.watch(ctx, after, f)
 }
 
-// CutOver implements workerapi.Worker. With the epoch of COMMIT, it tells a target to go on without the
+// CutOver implements workerapi.Calls. With the epoch of COMMIT, it tells a target to go on without the
 // cold members of its set.
 func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	s, err := r.findForCall(ctx, id)
@@ -48,7 +48,7 @@ func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration
 	return src.allowFreeze(epoch)
 }
 
-// Decide implements workerapi.Worker.
+// Decide implements workerapi.Calls.
 func (r *Registry) Decide(ctx context.Context, id migration.ID, v migration.Verdict, epoch migration.Epoch) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -65,7 +65,7 @@ func (r *Registry) rule(ctx context.Context, s *session, v migration.Verdict, ep
 	return s.state(), nil
 }
 
-// Confirm implements workerapi.Worker.
+// Confirm implements workerapi.Calls.
 func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration.Epoch) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -92,7 +92,7 @@ func (r *Registry) KeepSource(ctx context.Context, id migration.ID, epoch migrat
 	return err
 }
 
-// SetBandwidth implements workerapi.Worker.
+// SetBandwidth implements workerapi.Calls.
 func (r *Registry) SetBandwidth(ctx context.Context, id migration.ID, bytesPerSecond int64) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {

@@ -16,8 +16,11 @@
 // held. Then it waits for the verdict. It journals each step that must survive a crash before taking it, so a restarted
 // worker can recover ("take up") every session.
 //
-// A session never decides: no timeout or lost connection lets a held tree run. Package rules lists the operations for a
-// verdict, a confirmation, a failure and a restart as data, which both steps.go and the simulator execute.
+// A session never decides: no timeout or lost connection lets a held tree run.
+//
+// All that a session does, from its opening to its end or after a restart, is a list of operations in rules/programs.go.
+// steps.go runs such a list, and passes each operation to the method do of the source or the target. The simulator runs
+// the same lists.
 //
 // # When to freeze
 //

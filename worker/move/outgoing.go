@@ -25,7 +25,7 @@ import (
 // Kinds of files in a page stream.
 const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
-	kindChanges = "changes" // what has changed in the tree's files: service.Source.Mirror
+	kindChanges = "changes" // what has changed in the tree's files, as package capture writes it
 	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []SharedPiece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
 

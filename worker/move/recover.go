@@ -73,13 +73,13 @@ func (r *Registry) takeUpPast(p *rules.Past, tried *sync.WaitGroup) {
 	}
 	if !over {
 		tried.Add(1)
-		r.takingUp.Go(func() { r.takeUp(s, p, tried.Done) })
+		r.takingUp.Go(func() { r.takeUpWhenKnown(s, p, tried.Done) })
 	}
 }
 
-// takeUp retries until the state of the session's tree is known, and then recovers the session. It calls tried after
+// takeUpWhenKnown retries until the state of the session's tree is known, and then takes the session up. It calls tried after
 // the first attempt.
-func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
+func (r *Registry) takeUpWhenKnown(s *session, p *rules.Past, tried func()) {
 	tried = sync.OnceFunc(tried)
 	defer tried()
 	said := ""

@@ -72,7 +72,7 @@ func (c Config) connectionFeatures() uint8 {
 	return takesConnections
 }
 
-// Registry holds the sessions of a host and answers the calls of workerapi.Worker that concern them.
+// Registry holds the sessions of a host and answers the calls of workerapi.Calls that concern them.
 type Registry struct {
 	cfg   Config
 	ctx   context.Context // the sessions' lifetime

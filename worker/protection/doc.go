@@ -1,10 +1,10 @@
 // Package protection takes the restore points of this host's protected workloads, on their schedule.
 // coordinator/protection tells it which to take, and who keeps them.
 //
-// Each workload has a Guard (guard.go), whose loop waits until a point is due (schedule.go). For each point (point.go) it
-// opens a points.Delivery to the hosts that keep it, and has a points.Taker fill that. The Taker is the workload's, from
-// package service, which goes on to the packages snapshot and capture. failing.go says what follows a point that has
-// failed.
+// Guard (guard.go) has a loop for each workload (schedule.go), which waits until a point is due, or until a failed one is
+// to be tried again. For each point (point.go) it opens a points.Delivery to the hosts that keep it, and has a
+// points.Taker fill that. The Taker is the workload's, from package service, which goes on to the packages snapshot and
+// capture. failing.go counts the failures of each host that keeps points.
 //
 // # Consistent sets
 //

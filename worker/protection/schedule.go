@@ -46,7 +46,7 @@ func (g *Guard) run(w *guarded) {
 	}
 }
 
-// takePoint takes a point and says when to take the next. The caller holds w.hands.
+// takePoint takes a point and says when to take the next. The caller holds w.taking.
 func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 	begun := time.Now()
 	g.mu.Lock()
@@ -127,7 +127,7 @@ func (g *Guard) takePoint(w *guarded, with *barrier.Party) (next time.Time) {
 	return next
 }
 
-// detach detaches from the tree, so the next point is a full one. The caller holds w.hands.
+// detach detaches from the tree, so the next point is a full one. The caller holds w.taking.
 func (w *guarded) detach() {
 	if w.taker != nil {
 		w.taker.Close()

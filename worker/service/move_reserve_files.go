@@ -20,7 +20,7 @@ import (
 // Wanted returns what the source must Supply, or nil if this host's files suffice.
 func (s *Reservation) Wanted() *workerapi.Wanted { return s.record.Place.Wanted }
 
-// Update applies the output of Source.Mirror.
+// Update applies a pass over the files, as the source's capture has written it.
 func (s *Reservation) Update(ctx context.Context, in io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()

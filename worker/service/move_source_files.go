@@ -93,7 +93,7 @@ func (src *Source) dirsOfPass(ctx context.Context, when mirror.When) (files.List
 	return list, errs.Wrap(err, "carry the files of service %s", src.svc.Name)
 }
 
-// OfferLocal offers the host's local files to Reservation.TakeLocal at the other end of conn. Mirror then sends those
+// OfferLocal offers the host's local files to Reservation.TakeLocal at the other end of conn. The passes then send those
 // that the target wants. For a target that cannot take any, conn is nil: it then fails if the tree needs some.
 func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWriter) (err error) {
 	if conn == nil {
@@ -106,8 +106,7 @@ func (src *Source) OfferLocal(ctx context.Context, target string, conn io.ReadWr
 	return err
 }
 
-// Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
-// Mirror.
+// Supply adds what the target wants to Dirs, and any deleted programs. Call it once, before the first pass.
 func (src *Source) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := src.record.Spec.Traits(); {
 	case src.record.Spec.IsContainer(), w.Root && !t.Sandboxed:

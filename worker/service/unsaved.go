@@ -39,7 +39,7 @@ func (svc *Service) mayStart(r records.Record) bool {
 	return r.Armed(svc.host.boot) || svc.isUnconfirmed(r) || unsaved && onDisk.MayStart(svc.host.boot)
 }
 
-// isUnconfirmed reports whether only a disarming that MayBeArmed doubts keeps r's service from starting.
+// isUnconfirmed reports whether only a disarming that mayBeArmed doubts keeps r's service from starting.
 func (svc *Service) isUnconfirmed(r records.Record) bool {
 	r.Service.MarkReturn()
 	return svc.mayBeArmed.Load() && r.Armed(svc.host.boot)

@@ -110,7 +110,7 @@ const maxHeld = 256 << 20
 
 func (s *pointRounds) BeforeRound(context.Context) (capture.RoundOptions, error) {
 	p := s.points
-	s.spill = &spill{held: p.sink.held, most: maxHeld, out: s.link}
+	s.spill = &spill{held: p.sink.held, limit: maxHeld, out: s.link}
 	p.sink.out = s.spill
 	return capture.RoundOptions{Tracker: whileThawed{p.Capture.Tracker, p.thawed}, Files: s.files(p.noEvents)}, nil
 }

@@ -8,7 +8,7 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// spool buffers in memory what is copied while a tree is frozen.
+// spool buffers in memory what the rounds and the freeze of a restore point copy, so that neither waits for the link.
 type spool struct {
 	file *os.File
 	size int64
@@ -46,17 +46,17 @@ func (s *spool) copyTo(out io.Writer) error {
 	return err
 }
 
-// spill writes to a spool until that has most bytes. Then it empties the spool into out, and writes the rest there.
+// spill writes to a spool until that has limit bytes. Then it empties the spool into out, and writes the rest there.
 type spill struct {
 	held    *spool
-	most    int64
+	limit   int64
 	out     io.Writer
 	spilled bool
 }
 
 func (s *spill) Write(b []byte) (int, error) {
 	if !s.spilled {
-		if s.held.size+int64(len(b)) <= s.most {
+		if s.held.size+int64(len(b)) <= s.limit {
 			return s.held.Write(b)
 		}
 		if err := s.held.copyTo(s.out); err != nil {

@@ -15,7 +15,7 @@ func TestWhatSpillsKeepsItsOrder(t *testing.T) {
 	defer held.file.Close()
 	var out strings.Builder
 	for _, round := range []struct{ writes, sent string }{{"ab c", ""}, {"d ef g", "abcdefg"}, {"hi", "abcdefg"}} {
-		to := &spill{held: held, most: 4, out: &out}
+		to := &spill{held: held, limit: 4, out: &out}
 		for part := range strings.FieldsSeq(round.writes) {
 			_, failed := io.WriteString(to, part)
 			err = errors.Join(err, failed)
