@@ -49,7 +49,7 @@ func (r *commandRunner) patched(dir string) (first string, all int) {
 	}
 	fits := true
 	for line := range strings.Lines(string(text)) {
-		all = all + 1
+		all++
 		fits = fits && len(first)+len(line) <= api.MaxCommandOutput
 		if fits {
 			first += line

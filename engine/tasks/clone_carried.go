@@ -20,7 +20,7 @@ type Socket struct {
 }
 
 // takeCarried replaces the placeholders of a fork that has all its descriptors.
-func (s *Script) takeCarried(l *cloneList, t *descriptorTable, c CarriedSockets) {
+func (s *Script) takeCarried(l *CallList, t *descriptorTable, c CarriedSockets) {
 	replace := func(fd, placeholder int, marks image.Marks) {
 		t.duplicate(fd, placeholder, marks&image.CloseOnExec != 0)
 		t.close(fd)

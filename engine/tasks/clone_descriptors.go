@@ -14,7 +14,7 @@ const atWorkingDirectory = 1<<64 + unix.AT_FDCWD
 
 // descriptorTable follows the descriptors of a fork while its list is written, to know the numbers that the kernel will choose.
 type descriptorTable struct {
-	list         *cloneList
+	list         *CallList
 	open         map[int]bool
 	lowest       int // no free number is below it
 	file, socket int // Place.File and Place.Socket, under numbers that the fork does not need
@@ -84,7 +84,7 @@ func HasRoom(parent *image.Origin, f *image.Fork) bool {
 }
 
 // inheritDescriptors gives a fork's inherited open files their numbers, and closes all others of the parent.
-func (s *Script) inheritDescriptors(l *cloneList, parent *image.Origin, f *image.Fork) *descriptorTable {
+func (s *Script) inheritDescriptors(l *CallList, parent *image.Origin, f *image.Fork) *descriptorTable {
 	spare := spareNumbers(parent, f, s.place.File, s.place.Socket)
 	t := &descriptorTable{list: l, open: map[int]bool{}, file: spare(), socket: spare()}
 	t.duplicate(s.place.File, t.file, false)
@@ -120,7 +120,7 @@ func (s *Script) inheritDescriptors(l *cloneList, parent *image.Origin, f *image
 }
 
 // openDescriptors gives a fork its own open files, and closes the script's.
-func (s *Script) openDescriptors(l *cloneList, t *descriptorTable, f *image.Fork) {
+func (s *Script) openDescriptors(l *CallList, t *descriptorTable, f *image.Fork) {
 	const signalSetSize = 8
 	for _, d := range f.Descriptors {
 		var fd int

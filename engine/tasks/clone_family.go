@@ -12,7 +12,7 @@ import (
 // WriteScript returns the script that gives a restored process its plain threads and forks.
 func WriteScript(f *image.Family, at Place) (*Script, error) {
 	const usual = 32 << 10 // bytes for a fork, or for 16 threads
-	s := &Script{place: at, ends: map[uint64]*cloneList{}}
+	s := &Script{place: at, ends: map[uint64]*CallList{}}
 	s.Memory = make([]byte, 8, usual*(1+len(f.Forks)+len(f.Threads)/16)) // the first word is the Gate
 	own := s.newList(nil, nil)
 	if len(f.Forks) > 0 {
@@ -35,14 +35,14 @@ func WriteScript(f *image.Family, at Place) (*Script, error) {
 	return s, nil
 }
 
-func (l *cloneList) advise(all []image.Range, advice uint64) {
+func (l *CallList) advise(all []image.Range, advice uint64) {
 	for _, r := range all {
 		l.do(unix.SYS_MADVISE, r.Start, r.End-r.Start, advice)
 	}
 }
 
 // clone adds the call that creates a task with its own list.
-func (s *Script) clone(creator, l *cloneList, flags, signal uint64) {
+func (s *Script) clone(creator, l *CallList, flags, signal uint64) {
 	const size = 11 * 8 // of struct clone_args
 	tid := uint64(l.Thread.Tid)
 	args := s.words(flags, 0, 0, 0, signal, 0, 0, 0, s.words(tid), 1, 0)
@@ -50,14 +50,14 @@ func (s *Script) clone(creator, l *cloneList, flags, signal uint64) {
 }
 
 // addThread adds a thread. fork is nil for one of the family's process.
-func (s *Script) addThread(creator *cloneList, pid int, t *image.Thread, fork *image.Fork) {
+func (s *Script) addThread(creator *CallList, pid int, t *image.Thread, fork *image.Fork) {
 	l := s.newList(t, nil)
 	s.setThread(l, pid, t)
 	s.setCredentials(l, t, fork, 0)
 	s.clone(creator, l, unix.CLONE_VM|unix.CLONE_FILES|unix.CLONE_FS|unix.CLONE_SIGHAND|unix.CLONE_THREAD|unix.CLONE_SYSVSEM, 0)
 }
 
-func (s *Script) addFork(creator *cloneList, parent *image.Origin, f *image.Fork) {
+func (s *Script) addFork(creator *CallList, parent *image.Origin, f *image.Fork) {
 	first := &f.Threads[0]
 	l := s.newList(first, f)
 	table := s.inheritDescriptors(l, parent, f)
@@ -73,7 +73,7 @@ func (s *Script) addFork(creator *cloneList, parent *image.Origin, f *image.Fork
 }
 
 // setProcess sets what the threads of a fork share, apart from memory and descriptors.
-func (s *Script) setProcess(l *cloneList, parent *image.Origin, f *image.Fork) {
+func (s *Script) setProcess(l *CallList, parent *image.Origin, f *image.Fork) {
 	const signalSetSize, realTimer = 8, 0
 	if f.OwnSession {
 		l.expect(uint64(f.Pid()), unix.SYS_SETSID)

@@ -19,7 +19,7 @@ const (
 )
 
 // setMemory turns the mappings that a fork has got from its parent into its own.
-func (s *Script) setMemory(l *cloneList, t *descriptorTable, parent *image.Origin, f *image.Fork) {
+func (s *Script) setMemory(l *CallList, t *descriptorTable, parent *image.Origin, f *image.Fork) {
 	// The script's size is not known yet. Nothing else is near it.
 	kept := slices.Concat(s.place.Vdso, parent.Kernels, []image.Range{{Start: s.place.Address - image.PageSize, End: s.place.Address + PagesAt}})
 	inherited, anonymous := make([]image.Range, 0, len(f.Mappings)), []image.Range(nil)
@@ -72,7 +72,7 @@ func (s *Script) setMemory(l *cloneList, t *descriptorTable, parent *image.Origi
 }
 
 // setMapping creates a mapping unless it is inherited, and reads the fork's own pages into it.
-func (s *Script) setMapping(l *cloneList, t *descriptorTable, m image.ForkMapping, own []image.Range) {
+func (s *Script) setMapping(l *CallList, t *descriptorTable, m image.ForkMapping, own []image.Range) {
 	size, protection := m.End-m.Start, m.Protection
 	if len(own) > 0 {
 		protection = unix.PROT_READ | unix.PROT_WRITE
@@ -107,7 +107,7 @@ func (s *Script) setMapping(l *cloneList, t *descriptorTable, m image.ForkMappin
 }
 
 // register gives a fork's anonymous memory a userfaultfd, and sends that away with the pid.
-func (s *Script) register(l *cloneList, t *descriptorTable, pid int, anonymous []image.Range) {
+func (s *Script) register(l *CallList, t *descriptorTable, pid int, anonymous []image.Range) {
 	const pidSize, rightsSize, rightsRoom = 4, 20, 24
 	fd := t.create(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK)
 	l.do(unix.SYS_IOCTL, uint64(fd), uffdAPI, s.words(uffdVersion, uffdFeatures, 0))

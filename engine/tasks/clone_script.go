@@ -58,12 +58,12 @@ type Script struct {
 	// Pages has the images whose content must follow in that file from PagesAt on, in this order.
 	Pages []string
 	// Lists has the family's list first, and then one for each task in the order of their creation.
-	Lists []*cloneList
+	Lists []*CallList
 
 	place    Place
-	ends     map[uint64]*cloneList // see ListAt
-	spare    [][]call              // of finished lists
-	pageSize uint64                // of the Pages so far
+	ends     map[uint64]*CallList // see ListAt
+	spare    [][]call             // of finished lists
+	pageSize uint64               // of the Pages so far
 }
 
 // PagesAt is the position of Script.Pages in the file. Script.Memory is smaller.
@@ -88,8 +88,8 @@ type Place struct {
 	Carried map[int]CarriedSockets
 }
 
-// cloneList has the calls of one task.
-type cloneList struct {
+// CallList has the calls of one task.
+type CallList struct {
 	Thread *image.Thread // nil for the family's process
 	Fork   *image.Fork   // nil unless the task is the first thread of a fork
 
@@ -106,8 +106,8 @@ type call struct {
 }
 
 // newList begins a list. Fresh memory is slow in a virtual machine, so it reuses that of a finished one.
-func (s *Script) newList(t *image.Thread, f *image.Fork) *cloneList {
-	l := &cloneList{Thread: t, Fork: f}
+func (s *Script) newList(t *image.Thread, f *image.Fork) *CallList {
+	l := &CallList{Thread: t, Fork: f}
 	if n := len(s.spare) - 1; n >= 0 {
 		l.calls, s.spare = s.spare[n], s.spare[:n]
 	}
@@ -116,9 +116,9 @@ func (s *Script) newList(t *image.Thread, f *image.Fork) *cloneList {
 }
 
 // do adds a call that must return 0.
-func (l *cloneList) do(number uint64, args ...uint64) { l.expect(0, number, args...) }
+func (l *CallList) do(number uint64, args ...uint64) { l.expect(0, number, args...) }
 
-func (l *cloneList) expect(want, number uint64, args ...uint64) {
+func (l *CallList) expect(want, number uint64, args ...uint64) {
 	c := call{number: number}
 	copy(c.args[:], args)
 	l.calls, l.wants = append(l.calls, c), append(l.wants, want)
@@ -141,7 +141,7 @@ func (s *Script) bytes(b []byte) uint64 {
 }
 
 // finish ends a list, adds it to the memory, and returns its address.
-func (s *Script) finish(l *cloneList) uint64 {
+func (s *Script) finish(l *CallList) uint64 {
 	if l.beforeGate == 0 {
 		l.beforeGate = len(l.calls)
 	}
@@ -159,7 +159,7 @@ func (s *Script) finish(l *cloneList) uint64 {
 func (s *Script) Start() uint64 { return s.place.Address + s.Lists[0].start }
 
 // ListAt returns the list that ends at an address, or nil. Code keeps the address of its current call in rbx.
-func (s *Script) ListAt(address uint64) *cloneList { return s.ends[address] }
+func (s *Script) ListAt(address uint64) *CallList { return s.ends[address] }
 
 // Check reads the results that the tasks have stored, and returns how many calls are still to return: before the Gate, or in
 // all. word returns the shared memory at a position. A call with an unexpected result is an error.
@@ -188,7 +188,7 @@ func (s *Script) Check(word func(at uint64) uint64, beforeGate bool) (left int, 
 	return left, nil
 }
 
-func (l *cloneList) failure(c call, want, result int64) error {
+func (l *CallList) failure(c call, want, result int64) error {
 	err := fmt.Errorf("it has returned %d instead of %d", result, want)
 	if result < 0 && result > -4096 {
 		err = unix.Errno(-result)

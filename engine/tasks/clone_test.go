@@ -43,7 +43,7 @@ type openFile struct {
 }
 
 // play makes a list's calls on a table of descriptors.
-func play(t *rapid.T, l *cloneList, table map[int]openFile) {
+func play(t *rapid.T, l *CallList, table map[int]openFile) {
 	for i, c := range l.calls {
 		a := c.args
 		file, isOpen := table[int(a[0])]
@@ -102,7 +102,7 @@ func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
 			}
 			fork.Descriptors, want[fd] = append(fork.Descriptors, d), openFile{name, d.CloseOnExec}
 		}
-		l := &cloneList{}
+		l := &CallList{}
 		s.place.Carried = map[int]CarriedSockets{0: carried}
 		s.openDescriptors(l, s.inheritDescriptors(l, parent, fork), fork)
 		if play(t, l, table); !maps.Equal(table, want) {

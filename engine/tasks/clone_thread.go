@@ -11,7 +11,7 @@ import (
 const rseqUnregister = 1
 
 // setThread sets what each thread has of its own, apart from its context and its credentials.
-func (s *Script) setThread(l *cloneList, pid int, t *image.Thread) {
+func (s *Script) setThread(l *CallList, pid int, t *image.Thread) {
 	const robustListSize, onStack = 24, 1
 	l.expect(uint64(t.Tid), unix.SYS_SET_TID_ADDRESS, t.ClearTid)
 	if t.RobustList != 0 {
@@ -30,7 +30,7 @@ func (s *Script) setThread(l *cloneList, pid int, t *image.Thread) {
 	s.setRseq(l, t.Rseq, 0)
 }
 
-func (s *Script) setRseq(l *cloneList, r image.Rseq, flags uint64) {
+func (s *Script) setRseq(l *CallList, r image.Rseq, flags uint64) {
 	if r.Address != 0 {
 		l.do(unix.SYS_RSEQ, r.Address, uint64(r.Size), flags, uint64(r.Signature))
 	}
@@ -38,7 +38,7 @@ func (s *Script) setRseq(l *cloneList, r image.Rseq, flags uint64) {
 
 // setCredentials gives a thread its credentials, in the order of CRIU's restore_creds, and what their change resets. The
 // thread keeps the capabilities in extra. fork is nil for a thread of a process that CRIU restores.
-func (s *Script) setCredentials(l *cloneList, t *image.Thread, fork *image.Fork, extra uint64) {
+func (s *Script) setCredentials(l *CallList, t *image.Thread, fork *image.Fork, extra uint64) {
 	const keepCapabilities, none = 1 << 2, ^uint64(0) // SECBIT_NO_SETUID_FIXUP
 	c := t.Credentials
 	var groups []byte
@@ -79,7 +79,7 @@ func (s *Script) setCredentials(l *cloneList, t *image.Thread, fork *image.Fork,
 	}
 }
 
-func (s *Script) setCapabilities(l *cloneList, effective, permitted, inheritable uint64) {
+func (s *Script) setCapabilities(l *CallList, effective, permitted, inheritable uint64) {
 	var data []byte
 	for _, half := range []int{0, 32} {
 		for _, set := range []uint64{effective, permitted, inheritable} {
@@ -90,7 +90,7 @@ func (s *Script) setCapabilities(l *cloneList, effective, permitted, inheritable
 }
 
 // setFilters gives the first thread of a fork its credentials, and then its seccomp filters.
-func (s *Script) setFilters(l *cloneList, f *image.Fork) {
+func (s *Script) setFilters(l *CallList, f *image.Fork) {
 	const wait, instructionSize = 0, 8 // FUTEX_WAIT
 	t := &f.Threads[0]
 	if len(f.Filters) == 0 {

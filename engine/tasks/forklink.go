@@ -31,8 +31,8 @@ const (
 // ForkPages has sorted ranges of anonymous memory, by the pid of a parent and then of its fork.
 type ForkPages map[int]map[int][]image.Range
 
-// linkPacket is what Receive returns.
-type linkPacket struct {
+// LinkPacket is what Receive returns.
+type LinkPacket struct {
 	LinkKind
 	Pages ForkPages
 	Pid   uint32
@@ -75,22 +75,22 @@ func (l ForkLink) Send(kind LinkKind, pages ForkPages) error {
 const pidSize = 4
 
 // Receive waits for a packet. It returns io.EOF when the other end is closed.
-func (l ForkLink) Receive() (linkPacket, error) {
+func (l ForkLink) Receive() (LinkPacket, error) {
 	got, err := osfile.ReceiveFDs(l.UnixConn, make([]byte, pidSize), 1)
 	if len(got.Data) == pidSize && len(got.FDs) == 1 {
-		return linkPacket{Pid: binary.NativeEndian.Uint32(got.Data), FD: got.FDs[0]}, nil
+		return LinkPacket{Pid: binary.NativeEndian.Uint32(got.Data), FD: got.FDs[0]}, nil
 	}
 	files := got.Files()
 	defer osfile.CloseAll(files)
 	switch {
 	case err != nil:
-		return linkPacket{}, err
+		return LinkPacket{}, err
 	case len(got.Data) == 0:
-		return linkPacket{}, io.EOF
+		return LinkPacket{}, io.EOF
 	case len(got.Data) != 1 || got.Truncated || LinkKind(got.Data[0]) == LinkUserfaultfd:
-		return linkPacket{}, fmt.Errorf("the packet %#x lacks its descriptor", got.Data)
+		return LinkPacket{}, fmt.Errorf("the packet %#x lacks its descriptor", got.Data)
 	}
-	p := linkPacket{LinkKind: LinkKind(got.Data[0])}
+	p := LinkPacket{LinkKind: LinkKind(got.Data[0])}
 	if len(files) > 0 {
 		err = gob.NewDecoder(io.NewSectionReader(files[0], 0, math.MaxInt64)).Decode(&p.Pages)
 	}

@@ -68,7 +68,7 @@ func TestACutLosesNothing(t *testing.T) {
 			t.Errorf("a call across the cut: %v", err)
 		}
 		go func() {
-			time.Sleep(time.Minute) //nolint:forbidigo // a bubble's time
+			time.Sleep(time.Minute) // a bubble's time
 			n.Heal("alpha", "beta")
 		}()
 		far.SetReadDeadline(time.Time{})

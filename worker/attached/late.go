@@ -42,6 +42,7 @@ func (sb *SentBundle) Refresh() (changed bool, _ error) {
 	return len(paths) > 0 || accountsChanged, nil
 }
 
+// Send delivers the bundle to the target at the other end of conn.
 func (sb *SentBundle) Send(conn io.ReadWriter) error {
 	if err := deliver(sb.bundle, conn); err != nil {
 		return err

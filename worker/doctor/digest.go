@@ -81,8 +81,8 @@ type pieces struct {
 	sums map[int64][sha256.Size]byte
 }
 
-// Sums hashes files until all are done or within has passed, and returns the result so far for each.
-func (c *DigestCache) Sums(ctx context.Context, files []digestedFile, within time.Duration) []digestSum {
+// sums hashes files until all are done or within has passed, and returns the result so far for each.
+func (c *DigestCache) sums(ctx context.Context, files []digestedFile, within time.Duration) []digestSum {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	sums := make([]digestSum, len(files))

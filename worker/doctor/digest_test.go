@@ -43,7 +43,7 @@ func TestFilesAreEqualIfTheirContentIs(t *testing.T) {
 	last := write(t, "c", size, func(b []byte) { b[size-1]++ })
 	swapped := write(t, "d", size, func(b []byte) { b[0], b[pieceSize] = 1, 2 })
 	small, empty := write(t, "e", 1, nil), write(t, "f", 0, nil)
-	sums := NewDigestCache().Sums(t.Context(), []digestedFile{at(same), at(twin), at(last), at(swapped), at(small), at(empty)}, time.Minute)
+	sums := NewDigestCache().sums(t.Context(), []digestedFile{at(same), at(twin), at(last), at(swapped), at(small), at(empty)}, time.Minute)
 	seen := map[string]bool{}
 	for i, s := range sums {
 		if s.Err != nil || s.Left != 0 || len(s.Digest) != 64 {
@@ -57,7 +57,7 @@ func TestFilesAreEqualIfTheirContentIs(t *testing.T) {
 }
 
 func TestWhatCannotBeReadSaysSo(t *testing.T) {
-	sums := NewDigestCache().Sums(t.Context(), []digestedFile{at("/no/such"), at(t.TempDir())}, time.Minute)
+	sums := NewDigestCache().sums(t.Context(), []digestedFile{at("/no/such"), at(t.TempDir())}, time.Minute)
 	if !errors.Is(sums[0].Err, fs.ErrNotExist) || sums[1].Err == nil {
 		t.Errorf("got %+v", sums)
 	}
@@ -95,7 +95,7 @@ func TestALargeFileIsReadInSeveralLooks(t *testing.T) {
 	if err := c.read(t.Context(), f, id, c.of(id)); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := c.of(id).sum(size), NewDigestCache().Sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; got != want || got.Digest == "" {
+	if got, want := c.of(id).sum(size), NewDigestCache().sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; got != want || got.Digest == "" {
 		t.Errorf("in two looks %+v, in one %+v", got, want)
 	}
 }
@@ -114,11 +114,11 @@ func TestAFileIsReadAgainOnlyIfItChanged(t *testing.T) {
 	c := NewDigestCache()
 	planted := [32]byte{1}
 	c.of(id).put(0, planted) // were the file read, this would be another
-	first := c.Sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]
+	first := c.sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]
 	if first.Err != nil || first.Digest == "" {
 		t.Fatalf("got %+v", first)
 	}
-	if fresh := NewDigestCache().Sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; fresh.Digest == first.Digest {
+	if fresh := NewDigestCache().sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; fresh.Digest == first.Digest {
 		t.Error("it was read although it was known")
 	}
 	if _, err := opened.WriteAt([]byte{99}, 0); err != nil {
@@ -127,8 +127,8 @@ func TestAFileIsReadAgainOnlyIfItChanged(t *testing.T) {
 	if err := unix.Utimes(path, []unix.Timeval{{Sec: 1}, {Sec: 1}}); err != nil { // a time that was set does not hide the change
 		t.Fatal(err)
 	}
-	now := c.Sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]
-	if want := NewDigestCache().Sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; now != want {
+	now := c.sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]
+	if want := NewDigestCache().sums(t.Context(), []digestedFile{at(path)}, time.Minute)[0]; now != want {
 		t.Errorf("after a change %+v, want %+v", now, want)
 	}
 }

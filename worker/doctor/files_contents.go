@@ -31,7 +31,7 @@ func digestFiles(ctx context.Context, c *DigestCache, files []*workerapi.File, o
 	for i, f := range files {
 		wanted[i] = digestedFile{Size: f.Size, Open: func() (*os.File, error) { return open(*f) }}
 	}
-	for i, sum := range c.Sums(ctx, wanted, readFor) {
+	for i, sum := range c.sums(ctx, wanted, readFor) {
 		files[i].Digest, files[i].Unread = sum.Digest, sum.Left
 	}
 }

@@ -128,7 +128,7 @@ func (k *keeper) answerNames() (end func()) {
 			k.log.Error("the tree cannot look up other workloads", "error", err)
 		}
 	}
-	f := ForwardIn(cluster, udp, tcp, resolvConf)
+	f := forwardIn(cluster, udp, tcp, resolvConf)
 	return func() { _ = f.Close() }
 }
 

@@ -36,9 +36,9 @@ type dnsForwarder struct {
 	cluster *clusterNames
 }
 
-// ForwardIn starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
+// forwardIn starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
 // sockets. A cluster that is not nil answers the datagrams that it can.
-func ForwardIn(cluster *clusterNames, udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *dnsForwarder {
+func forwardIn(cluster *clusterNames, udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *dnsForwarder {
 	f := &dnsForwarder{udp: udp, tcp: tcp, cluster: cluster, servers: func() []netip.AddrPort { return servers(resolvConf) }}
 	f.start()
 	return f

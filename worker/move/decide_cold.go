@@ -32,7 +32,7 @@ func predictCold(round time.Duration, past []workerapi.PastMove) workerapi.Expec
 	for _, p := range past {
 		if p.Way == workerapi.WayCold {
 			all = append(all, sample{float64(max(p.Took, time.Millisecond)) / float64(migration.ColdGuess), age})
-			age = age * decay
+			age *= decay
 		}
 	}
 	return workerapi.Expected{Way: workerapi.WayCold, Own: time.Duration(median(all) * float64(migration.ColdGuess)), Link: round}

@@ -33,14 +33,14 @@ func correction(past []workerapi.PastMove, way string, own time.Duration) float6
 		like := float64(min(p.Own, own)) / float64(max(p.Own, own))
 		ratio := min(max(float64(p.Took)/float64(p.Own), 1.0/maxCorrection), maxCorrection)
 		all = append(all, sample{ratio, age * like})
-		age = age * decay
+		age *= decay
 	}
 	usual := median(all)
 	sum := doubt
 	weight := doubt
 	for _, s := range all {
-		sum = sum + s.weight*min(max(s.ratio, usual/outlier), usual*outlier)
-		weight = weight + s.weight
+		sum += s.weight * min(max(s.ratio, usual/outlier), usual*outlier)
+		weight += s.weight
 	}
 	return sum / weight
 }

@@ -188,8 +188,8 @@ func predict(rounds []RoundCost, pages uint64, c Costs) Prediction {
 	wire := 0.0
 	measured := false
 	for _, r := range rounds {
-		sent = sent + r.PagesSent
-		wire = wire + r.pageWire()
+		sent += r.PagesSent
+		wire += r.pageWire()
 		if sending := r.sending(); r.WireBytes >= minSample && sending > 0 {
 			// A short round is mostly overhead, and one that reads much and sends little is bound by the CPUs. Both can
 			// only raise the estimate.

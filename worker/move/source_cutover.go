@@ -79,9 +79,9 @@ func (s *source) finalRound(frozenAt time.Time, caughtUp []workerapi.Round) {
 		for i, r := range append(caughtUp, final) {
 			r.N = p.Round + 1 + i
 			p.Rounds = append(p.Rounds, r)
-			p.PagesSent = p.PagesSent + r.PagesSent
-			p.PagesFound = p.PagesFound + r.PagesFound
-			p.WireBytes = p.WireBytes + r.WireBytes
+			p.PagesSent += r.PagesSent
+			p.PagesFound += r.PagesFound
+			p.WireBytes += r.WireBytes
 		}
 		p.Round += len(caughtUp)
 	})

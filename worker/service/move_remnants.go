@@ -132,7 +132,7 @@ func (s *Reservation) hasCrashed() bool {
 
 // acceptDeadLocked records a copy that was killed before Accept as this host's workload, and returns the new record.
 func (s *Reservation) acceptDeadLocked(ctx context.Context, r records.Record) records.Record {
-	r.Epoch = r.Epoch + 1
+	r.Epoch++
 	r.Started = time.Now().UTC()
 	s.svc.noteEnd(ctx, &r, keeper.State{Exited: true, Known: true, Signal: int(syscall.SIGKILL)}, false)
 	r.Uncleared = true

@@ -123,11 +123,16 @@ func (svc *Service) sourceOf(ctx context.Context, r records.Record) (*Source, er
 	return src, nil
 }
 
+// Tree returns the workload's process tree.
 func (src *Source) Tree() engine.Tree { return src.driver.Inspector.Trees(src.record)[0] }
+
+// Hold returns the dump that the keeper still had when Host.Find found the source, or nil.
 func (src *Source) Hold() engine.Hold { return src.hold }
 
+// Engine returns the keeper's engine, with the hooks of the workload's driver around each dump.
 func (src *Source) Engine() engine.Engine { return src.svc.dumpEngine(src.keeper, src.record) }
 
+// Options returns the options for a dump of the tree as it is now.
 func (src *Source) Options() engine.Options {
 	opts := src.opts
 	opts.External = driver.MergeExternal(opts.External, src.extras().programs.External())
@@ -140,6 +145,7 @@ func (src *Source) Options() engine.Options {
 
 func (src *Source) group() cgroup.Group { return cgroup.Group(src.record.Place.Cgroup) }
 
+// Freeze holds the dumped tree with its cgroup too, so that it stays still if CRIU dies.
 func (src *Source) Freeze(ctx context.Context) error {
 	if err := src.group().Freeze(ctx); err != nil {
 		return err
@@ -152,6 +158,7 @@ func (src *Source) Refreeze(ctx context.Context) (thawed bool, err error) {
 	return cgroup.Group(src.Tree().Cgroup).Refreeze(ctx)
 }
 
+// Thaw lets the tree run again after a rollback, and undoes what a dead CRIU has left of its dump.
 func (src *Source) Thaw(ctx context.Context) error {
 	if err := src.keeper.Undo(ctx, src.Tree()); err != nil {
 		return err

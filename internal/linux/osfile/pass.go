@@ -44,8 +44,8 @@ func rights(fds []int) []byte {
 	return unix.UnixRights(fds...)
 }
 
-// filePacket is a received packet.
-type filePacket struct {
+// Packet is a received packet.
+type Packet struct {
 	Data      []byte // a prefix of the buffer given to ReceiveFDs
 	FDs       []int  // close-on-exec; the caller must close them
 	Truncated bool   // data or descriptors did not fit and were dropped
@@ -53,20 +53,20 @@ type filePacket struct {
 
 // ReceiveFDs reads one packet into buf, with space for at least maxFDs descriptors. Alignment can leave space for one
 // more. On error there are no descriptors to close.
-func ReceiveFDs(c *net.UnixConn, buf []byte, maxFDs int) (filePacket, error) {
+func ReceiveFDs(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFDs))
 	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob) // passes MSG_CMSG_CLOEXEC
 	if mayBeEarly(err) {
 		n, oobn, flags, _, err = c.ReadMsgUnix(buf, oob)
 	}
 	if err != nil {
-		return filePacket{}, err
+		return Packet{}, err
 	}
 	messages, err := unix.ParseSocketControlMessage(oob[:oobn])
 	if err != nil {
-		return filePacket{}, fmt.Errorf("read descriptors: %w", err)
+		return Packet{}, fmt.Errorf("read descriptors: %w", err)
 	}
-	p := filePacket{Data: buf[:n], Truncated: flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0}
+	p := Packet{Data: buf[:n], Truncated: flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0}
 	for _, m := range messages {
 		if fds, err := unix.ParseUnixRights(&m); err == nil { // other control messages are ignored
 			p.FDs = append(p.FDs, fds...)
@@ -92,7 +92,7 @@ func ReadMessage(c net.Conn, buf []byte) (int, error) {
 func mayBeEarly(err error) bool { return errors.Is(err, unix.ECONNRESET) || errors.Is(err, io.EOF) }
 
 // Files wraps the descriptors in files, which then own them. Call it at most once.
-func (p filePacket) Files() (files []*os.File) {
+func (p Packet) Files() (files []*os.File) {
 	for _, fd := range p.FDs {
 		files = append(files, os.NewFile(uintptr(fd), "received"))
 	}

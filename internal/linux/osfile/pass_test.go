@@ -21,7 +21,7 @@ func passMust(t *testing.T, err error) {
 func pair(t *testing.T) (ends [2]*net.UnixConn) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	passMust(t, err)
-	for i, f := range (filePacket{FDs: fds[:]}).Files() {
+	for i, f := range (Packet{FDs: fds[:]}).Files() {
 		c, err := net.FileConn(f)
 		passMust(t, errors.Join(err, f.Close()))
 		t.Cleanup(func() { c.Close() })

@@ -56,8 +56,8 @@ type postgresGuard struct {
 	Offset int64  `json:"offset"`
 }
 
-// GuardOf returns the postgresGuard of a segment that is attached by the process pid, or nil if it has none.
-func GuardOf(segment io.ReaderAt, pid int) *postgresGuard {
+// guardOf returns the postgresGuard of a segment that is attached by the process pid, or nil if it has none.
+func guardOf(segment io.ReaderAt, pid int) *postgresGuard {
 	head := make([]byte, headerSize)
 	n, _ := segment.ReadAt(head, 0) // the segment is usually shorter
 	if n < 4 || order.Uint32(head) != headerMagic {

@@ -79,7 +79,7 @@ func (h *Held) readHeader() []uint32 {
 	defer f.Close()
 	var fs unix.Statfs_t
 	h.Huge = unix.Fstatfs(int(f.Fd()), &fs) == nil && uint32(fs.Type) == unix.HUGETLBFS_MAGIC
-	h.Guard = GuardOf(f, h.pid)
+	h.Guard = guardOf(f, h.pid)
 	return PostgresHandles(f, h.Size)
 }
 

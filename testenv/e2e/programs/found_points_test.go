@@ -29,8 +29,11 @@ func TestDebiansPostgreSQLIsProtectedAsItComes(t *testing.T) {
 	s.Do(t, "stop", "db", "--signal", "KILL")
 	s.AwaitState(t, "db", workload.Exited)
 	on(t, s.Beta, "pg_ctlcluster 17 main start")
-	fails(t, s, []string{"is used here by"}, "recover", "db") // beta's server uses the directories
+	fails(t, s, []string{"another program here listens at"}, "recover", "db")
 	on(t, s.Beta, psql+"'select 1'; pg_ctlcluster 17 main stop")
+	reader := on(t, s.Beta, "sleep 600 </var/lib/postgresql/17/main/PG_VERSION >/dev/null 2>&1 & echo $!")
+	fails(t, s, []string{"is used here by"}, "recover", "db")
+	on(t, s.Beta, "kill "+reader)
 	before = on(t, s.Beta, "cat /var/log/postgresql/*")
 	s.Do(t, "recover", "db")
 	if got := on(t, s.Beta, psql+"'insert into t values (100); select sum(n) from t'"); got != "142" {

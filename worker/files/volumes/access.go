@@ -33,21 +33,21 @@ func (s IDs) addAll(p workerapi.PathAccess) {
 	}
 }
 
-// accessHost has a host's users and groups.
-type accessHost struct {
+// AccessHost has a host's users and groups.
+type AccessHost struct {
 	users  []user.User
 	groups []user.Group
 }
 
 // AccessHere returns this host's accounts.
-func AccessHere() accessHost {
+func AccessHere() AccessHost {
 	users, _ := user.ParsePasswdFile("/etc/passwd") // a host without the files has no names
 	groups, _ := user.ParseGroupFile("/etc/group")
-	return accessHost{users, groups}
+	return AccessHost{users, groups}
 }
 
 // names returns the names of all numbers. If several accounts have one, the first counts.
-func (h accessHost) names() workerapi.Accounts {
+func (h AccessHost) names() workerapi.Accounts {
 	all := workerapi.Accounts{Users: map[int]string{}, Groups: map[int]string{}}
 	for _, u := range slices.Backward(h.users) {
 		all.Users[u.Uid] = u.Name
@@ -58,7 +58,7 @@ func (h accessHost) names() workerapi.Accounts {
 	return all
 }
 
-func (h accessHost) namesOf(ids IDs) workerapi.Accounts {
+func (h AccessHost) namesOf(ids IDs) workerapi.Accounts {
 	all := h.names()
 	maps.DeleteFunc(all.Users, func(id int, _ string) bool { return !ids.Users[id] })
 	maps.DeleteFunc(all.Groups, func(id int, _ string) bool { return !ids.Groups[id] })
@@ -67,7 +67,7 @@ func (h accessHost) namesOf(ids IDs) workerapi.Accounts {
 
 // Describe records who can reach volumes on this host. links are further paths whose directories another host may have
 // to make. owners are the accounts of the service's processes and files.
-func (h accessHost) Describe(volumes, links []string, owners IDs) workerapi.VolumeAccess {
+func (h AccessHost) Describe(volumes, links []string, owners IDs) workerapi.VolumeAccess {
 	a := workerapi.VolumeAccess{Paths: map[string]workerapi.PathAccess{}, Real: map[string]string{}, Owners: h.namesOf(owners)}
 	var paths []string
 	for _, volume := range volumes {

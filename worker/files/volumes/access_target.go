@@ -26,7 +26,7 @@ func isTaken(id int, from, here map[int]string) bool {
 }
 
 // CheckOwners fails with errs.Refused if a number of a service's accounts is another account's on this host.
-func (h accessHost) CheckOwners(from workerapi.VolumeAccess) error {
+func (h AccessHost) CheckOwners(from workerapi.VolumeAccess) error {
 	here := h.names()
 	check := func(kind string, from, here map[int]string) error {
 		for _, id := range slices.Sorted(maps.Keys(from)) {
@@ -42,7 +42,7 @@ func (h accessHost) CheckOwners(from workerapi.VolumeAccess) error {
 
 // ForParent returns the permissions for a directory that this host lacks above a volume or a link: those on the source.
 // Root takes the place of an account whose number is another's here.
-func (h accessHost) ForParent(from workerapi.VolumeAccess, dir string) workerapi.PathAccess {
+func (h AccessHost) ForParent(from workerapi.VolumeAccess, dir string) workerapi.PathAccess {
 	p, known := from.Paths[dir]
 	if !known { // release 0.4.0 has stored none
 		return workerapi.PathAccess{Mode: 0o755}
@@ -70,7 +70,7 @@ type parent struct {
 // CheckParents fails with errs.Refused if the directories above a volume on this host would let somebody read it whom
 // those on its source have kept out. With byPath, which says that the service opens the volume by its host path, it also
 // fails if they would keep the volume's owner out.
-func (h accessHost) CheckParents(from workerapi.VolumeAccess, volume string, byPath bool) error {
+func (h AccessHost) CheckParents(from workerapi.VolumeAccess, volume string, byPath bool) error {
 	own, known := from.Paths[volume]
 	if !known {
 		return nil
@@ -103,7 +103,7 @@ func (h accessHost) CheckParents(from workerapi.VolumeAccess, volume string, byP
 }
 
 // parentsHere returns the directories that will be above a volume on this host.
-func (h accessHost) parentsHere(from workerapi.VolumeAccess, volume string) (all []parent) {
+func (h AccessHost) parentsHere(from workerapi.VolumeAccess, volume string) (all []parent) {
 	for _, dir := range above(volume) {
 		if _, exists := read(dir); !exists {
 			all = append(all, parent{dir, h.ForParent(from, dir)})
@@ -128,7 +128,7 @@ func (who person) stoppedBy(dirs []parent) (parent, bool) {
 }
 
 // people returns a user who is in no file's permissions, and then this host's users except root.
-func (h accessHost) people() []person {
+func (h AccessHost) people() []person {
 	all := []person{{name: "any user", uid: unknown}}
 	for _, u := range h.users {
 		if u.Uid != 0 {
@@ -138,7 +138,7 @@ func (h accessHost) people() []person {
 	return all
 }
 
-func (h accessHost) groupsOf(u user.User) []int {
+func (h AccessHost) groupsOf(u user.User) []int {
 	all := []int{u.Gid}
 	for _, g := range h.groups {
 		if slices.Contains(g.List, u.Name) {
@@ -149,7 +149,7 @@ func (h accessHost) groupsOf(u user.User) []int {
 }
 
 // onSource returns a person of this host with the numbers that its names have on the source.
-func (h accessHost) onSource(from workerapi.VolumeAccess, who person) person {
+func (h AccessHost) onSource(from workerapi.VolumeAccess, who person) person {
 	translate := func(id int, from, here map[int]string) int {
 		for other, name := range from {
 			if name == here[id] {

@@ -16,7 +16,7 @@ import (
 const books, ann, staff = 872, 1000, 50
 
 // target has the service's user, and a person in the group staff.
-var target = accessHost{
+var target = AccessHost{
 	users:  []user.User{{Name: "root"}, {Name: "books", Uid: books, Gid: books}, {Name: "ann", Uid: ann, Gid: ann}},
 	groups: []user.Group{{Name: "books", Gid: books}, {Name: "staff", Gid: staff, List: []string{"ann"}}},
 }

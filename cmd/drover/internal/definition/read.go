@@ -98,15 +98,15 @@ func (g Group) change() api.GroupChange {
 
 // workloads reads a list of definitions, or a mapping from names to definitions, as compose has.
 func (r *reader) workloads(n *yaml.Node) {
-	var items []yamlPair
+	var items []YAMLPair
 	if n = r.Resolve(n); n.Kind == yaml.MappingNode {
 		items = r.Pairs(n, "services")
 	}
-	isName := func(p yamlPair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
+	isName := func(p YAMLPair) bool { return p.Key == "name" && r.Resolve(p.Value).Kind == yaml.ScalarNode }
 	if n.Kind != yaml.MappingNode || slices.ContainsFunc(items, isName) { // a list of one needs no brackets
 		items = nil
 		for _, item := range r.List(n) {
-			items = append(items, yamlPair{Value: item})
+			items = append(items, YAMLPair{Value: item})
 		}
 	}
 	if len(items) > MaxWorkloads {

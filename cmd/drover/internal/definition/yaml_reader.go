@@ -142,16 +142,16 @@ func (r *YAMLReader) Words(n *yaml.Node) (all []string) {
 	return all
 }
 
-// yamlPair is a key of a mapping, with its value.
-type yamlPair struct {
+// YAMLPair is a key of a mapping, with its value.
+type YAMLPair struct {
 	Key       string
 	At, Value *yaml.Node
 }
 
 // Pairs returns a mapping's own pairs, followed by those that it merges with << and does not override.
-func (r *YAMLReader) Pairs(n *yaml.Node, what string) []yamlPair { return r.pairs(n, what, 0) }
+func (r *YAMLReader) Pairs(n *yaml.Node, what string) []YAMLPair { return r.pairs(n, what, 0) }
 
-func (r *YAMLReader) pairs(n *yaml.Node, what string, depth int) (all []yamlPair) {
+func (r *YAMLReader) pairs(n *yaml.Node, what string, depth int) (all []YAMLPair) {
 	switch n = r.Resolve(n); {
 	case blankYAML(n):
 		return nil
@@ -165,7 +165,7 @@ func (r *YAMLReader) pairs(n *yaml.Node, what string, depth int) (all []yamlPair
 	lines := map[string]int{}
 	var merged []*yaml.Node
 	for i := 0; i < len(n.Content) && r.Spend(0); i += 2 {
-		p := yamlPair{r.Word(n.Content[i]), n.Content[i], n.Content[i+1]}
+		p := YAMLPair{r.Word(n.Content[i]), n.Content[i], n.Content[i+1]}
 		if first, twice := lines[p.Key]; twice {
 			r.Fail(p.At, "key %.100q is already defined at line %d", p.Key, first)
 		} else if lines[p.Key] = p.At.Line; p.Key == "<<" {

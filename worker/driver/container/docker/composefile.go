@@ -28,8 +28,8 @@ type ComposeProject struct {
 	Definitions, EnvFiles []string
 }
 
-// composeModel is what compose makes of a project's files, with all profiles.
-type composeModel struct {
+// ComposeModel is what compose makes of a project's files, with all profiles.
+type ComposeModel struct {
 	Read     []string // the files that compose has read or tried to
 	Images   []string // by their names
 	Mounts   []composeMount
@@ -53,7 +53,7 @@ const (
 )
 
 // ask runs compose until it accepts the project, or nothing is left to try.
-func (p ComposeProject) ask(ctx context.Context) (m composeModel) {
+func (p ComposeProject) ask(ctx context.Context) (m ComposeModel) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var variables []string
@@ -121,7 +121,7 @@ func (p ComposeProject) ownFiles(opened []string) (all []string) {
 }
 
 // parse adds what `compose config` has printed.
-func (m *composeModel) parse(project string, out []byte) error {
+func (m *ComposeModel) parse(project string, out []byte) error {
 	var config struct {
 		Services map[string]struct {
 			Image   string

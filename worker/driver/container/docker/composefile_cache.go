@@ -18,7 +18,7 @@ import (
 const answerHolds, failureHolds = 5 * time.Minute, 20 * time.Second
 
 type answer struct {
-	composeModel
+	ComposeModel
 	asked   time.Time
 	existed map[string]bool
 }
@@ -29,23 +29,23 @@ var (
 )
 
 // Model returns the project's model, which callers must not change. If compose fails, it also has what was known before.
-func (p ComposeProject) Model(ctx context.Context) composeModel {
+func (p ComposeProject) Model(ctx context.Context) ComposeModel {
 	p.Definitions = slices.DeleteFunc(slices.Clone(p.Definitions), func(path string) bool { // an override may have been removed
 		_, exists := changedAt(path)
 		return !exists
 	})
 	if len(p.Definitions) == 0 {
-		return composeModel{}
+		return ComposeModel{}
 	}
 	asking.Lock()
 	defer asking.Unlock()
 	key := fmt.Sprintf("%q", p)
 	last := answers[key]
 	if last.holds() {
-		return last.composeModel
+		return last.ComposeModel
 	}
 	a := answer{asked: time.Now(), existed: map[string]bool{}}
-	if a.composeModel = p.ask(context.WithoutCancel(ctx)); a.Err != nil {
+	if a.ComposeModel = p.ask(context.WithoutCancel(ctx)); a.Err != nil {
 		a.Read, a.Images, a.Mounts, a.Contexts = append(a.Read, last.Read...), last.Images, last.Mounts, last.Contexts
 	}
 	a.Read = slices.Compact(slices.Sorted(slices.Values(a.Read)))
@@ -54,7 +54,7 @@ func (p ComposeProject) Model(ctx context.Context) composeModel {
 	}
 	maps.DeleteFunc(answers, func(_ string, old answer) bool { return time.Since(old.asked) > 24*time.Hour })
 	answers[key] = a
-	return a.composeModel
+	return a.ComposeModel
 }
 
 func (a answer) holds() bool {

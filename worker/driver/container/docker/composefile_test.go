@@ -10,11 +10,11 @@ import (
 )
 
 func TestTheModelHasImagesMountsAndContexts(t *testing.T) {
-	var m composeModel
+	var m ComposeModel
 	err := m.parse("shop", []byte(`{"services": {"web": {"build": {"context": "/srv/$$hop/web/"}, "volumes": [
 		{"type": "bind", "source": "/srv/$$hop/conf/", "read_only": true}, {"type": "volume", "source": "data"}]}},
 		"secrets": {"a": {"file": "/srv/key"}, "b": {"environment": "B"}}}`))
-	want := composeModel{Images: []string{"shop-web"}, Contexts: []string{"/srv/$hop/web"}, Mounts: []composeMount{{"/srv/$hop/conf", true, false}, {"/srv/key", true, true}}}
+	want := ComposeModel{Images: []string{"shop-web"}, Contexts: []string{"/srv/$hop/web"}, Mounts: []composeMount{{"/srv/$hop/conf", true, false}, {"/srv/key", true, true}}}
 	if want.Services = m.Services; m.Services["web"] == nil {
 		t.Error("it lacks the service's text")
 	}

@@ -23,7 +23,7 @@ func (d dockerManager) projects() projects { return projects{d} }
 // parts sorts what a compose project has on this host into start files and volumes. It is zero for no project.
 type parts struct {
 	ComposeProject
-	composeModel
+	ComposeModel
 	running, ended []dockerListed // the project's, by name
 	carrier        string         // see carrierAmong; "" while the project is apart
 	mounted        []string       // the small files among the bind mounts
@@ -69,7 +69,7 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 			}
 		}
 	}
-	if p.composeModel = p.ComposeProject.Model(ctx); !p.isApart() {
+	if p.ComposeModel = p.ComposeProject.Model(ctx); !p.isApart() {
 		p.carrier = carrierAmong(p.running, filepath.Dir(filepath.Dir(i.HostnamePath)))
 	}
 	p.sortMounts()
