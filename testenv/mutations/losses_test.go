@@ -46,7 +46,7 @@ var switchedFaults = []switched{
 			`^0s update[^;\[]*;[^;]*cordon[^;\[]*;(9\d\dms|1\.\d+s) maintain.*300ms;`, "90s"},
 		"2: cache has lost writes by a failover"},
 	{"a firewall's reload lifts the fence of a stale copy", []edit{
-		{"worker/agent.go", "\tdefer a.workloads.KeepNetwork(ctx)()\n", "\tif !FAULT { defer a.workloads.KeepNetwork(ctx)() }\n"},
+		{"worker/agent.go", "\tdefer a.services.KeepNetwork(ctx)()\n", "\tif !FAULT { defer a.services.KeepNetwork(ctx)() }\n"},
 		{"worker/network/address/held.go", "err != nil || !a.canReturn()", "err != nil || FAULT || !a.canReturn()"}},
 		drawing{"web,store", "^migrate: web .*source-final|^firewall-reload: all 7s", 2,
 			`^0s migrate[^;]*stopped;[45]\d\dms firewall`, "60s"}, "1: 2 links answer for the address of web"},
